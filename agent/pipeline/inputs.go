@@ -13,29 +13,50 @@ import (
 
 // openInput returns the one file in which a slice receives an input, and its size.
 func (t pipelineSlice) openInput(ctx context.Context, in *apiv1.InputFile) (*os.File, int64, error) {
-	if err := t.roomFor(in.Block, in.Size); err != nil {
+	files, err := t.filesOf(ctx, in)
+	if err != nil {
 		return nil, 0, err
 	}
-	if len(in.Files) > 1 {
-		return t.archive(ctx, in)
+	if len(files) != 1 {
+		return t.archive(ctx, in.Block, files)
 	}
-	if len(in.Files) == 1 {
-		in = in.Files[0]
+	if err := t.roomFor(in.Block, files[0].Size); err != nil {
+		return nil, 0, err
 	}
-	f, err := t.runner.Cache.Open(ctx, in.Digest, t.fetch)
-	return f, in.Size, err
+	f, err := t.runner.Cache.Open(ctx, files[0].Digest, t.fetch)
+	return f, files[0].Size, err
+}
+
+func (t pipelineSlice) filesOf(ctx context.Context, in *apiv1.InputFile) ([]*apiv1.TableFile, error) {
+	if !in.Table {
+		return []*apiv1.TableFile{{Digest: in.Digest, Size: in.Size}}, nil
+	}
+	run, _, _ := t.Key()
+	var resp *apiv1.TableFilesResponse
+	err := t.RetryWhilePlaced(ctx, "list the files of "+in.Uri, func(ctx context.Context) (err error) {
+		resp, err = apiv1.NewTableServiceClient(t.node.API()).Files(ctx, &apiv1.TableFilesRequest{Run: run, Block: in.Block})
+		return err
+	})
+	return resp.GetFiles(), err
 }
 
 // archive copies the files of a table into an unlinked archive, because a slice can inherit only a few descriptors.
-func (t pipelineSlice) archive(ctx context.Context, in *apiv1.InputFile) (*os.File, int64, error) {
-	op := "fetch input " + in.Block
+func (t pipelineSlice) archive(ctx context.Context, block string, files []*apiv1.TableFile) (*os.File, int64, error) {
+	op := "fetch input " + block
+	var size int64
+	for _, file := range files {
+		size += file.Size
+	}
+	if err := t.roomFor(block, 2*size); err != nil { // The cache has the files too.
+		return nil, 0, err
+	}
 	f, err := os.CreateTemp(t.Dir(), "input-")
 	if err != nil {
 		return nil, 0, errs.Wrap(op, err)
 	}
 	var info os.FileInfo
 	if err = os.Remove(f.Name()); err == nil {
-		err = t.writeArchive(ctx, f, in.Files)
+		err = t.writeArchive(ctx, f, files)
 	}
 	if err == nil {
 		info, err = f.Stat()
@@ -46,7 +67,7 @@ func (t pipelineSlice) archive(ctx context.Context, in *apiv1.InputFile) (*os.Fi
 	return f, info.Size(), nil
 }
 
-func (t pipelineSlice) writeArchive(ctx context.Context, out *os.File, files []*apiv1.InputFile) error {
+func (t pipelineSlice) writeArchive(ctx context.Context, out *os.File, files []*apiv1.TableFile) error {
 	archive, err := filearchive.NewWriter(out)
 	if err != nil {
 		return err

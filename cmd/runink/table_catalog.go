@@ -28,7 +28,7 @@ func withAnyTables(ctx context.Context, c *cobra.Command) context.Context {
 	})
 }
 
-// clusterTables implements compile.TableCatalog. It connects only when it is asked, because EXPLAIN needs no cluster for files.
+// clusterTables implements compile.TableCatalog. It connects only when it is asked.
 type clusterTables struct {
 	c    *cobra.Command
 	herd string
@@ -49,6 +49,8 @@ func (t clusterTables) Names(ctx context.Context, herd string) (names []string, 
 	if herd = cmp.Or(herd, t.herd); herd == "" {
 		return nil, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout) // The names serve only warnings, and EXPLAIN needs no cluster for files.
+	defer cancel()
 	err = t.call(ctx, func(ctx context.Context, cl v1.TableServiceClient) error {
 		resp, err := cl.List(ctx, &v1.ListTablesRequest{Herd: herd})
 		for _, found := range resp.GetTables() {

@@ -128,11 +128,11 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 			}
 		}
 	}
-	tables, err := tableInputs(v, spec, sl)
-	if err != nil {
-		return nil, err
+	for _, read := range spec.TableReads {
+		if slices.Contains(sl.Sources, read.Block) {
+			a.Inputs = append(a.Inputs, &apiv1.InputFile{Block: read.Block, Uri: read.URI(), Table: true})
+		}
 	}
-	a.Inputs = append(a.Inputs, tables...)
 	a.List, a.System = sl.List, sl.System
 	if sl.Resume && !spec.Reread {
 		st, err := s.t.m.tables.State(v, run)

@@ -9,16 +9,21 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 )
 
-// NeedsBlob reports whether a node needs a blob in order to run its slices of the given run. The node needs the
-// run's bundle and every blob that those slices read. The result is false if no slice of the run is placed on the
-// node.
-func (m *Manager) NeedsBlob(r barn.Reader, node, run, digest string) (bool, error) {
+// placedOn returns the names of a run's slices on a node.
+func placedOn(r barn.Reader, node, run string) (placed []string, _ error) {
 	prefix := model.PlacedKey(node, run, "")
-	var placed []string
 	err := barn.Each(r, prefix, func(key string, p model.Placed) error {
 		placed = append(append(placed, strings.TrimPrefix(key, prefix)), p.Members...)
 		return nil
 	})
+	return placed, err
+}
+
+// NeedsBlob reports whether a node needs a blob in order to run its slices of the given run. The node needs the
+// run's bundle and every blob that those slices read. The result is false if no slice of the run is placed on the
+// node.
+func (m *Manager) NeedsBlob(r barn.Reader, node, run, digest string) (bool, error) {
+	placed, err := placedOn(r, node, run)
 	if len(placed) == 0 || err != nil {
 		return false, err
 	}

@@ -1,10 +1,10 @@
 package runs
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
-	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
@@ -44,52 +44,50 @@ func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptio
 	return warnings, nil
 }
 
-// addTableMarks adds the marks of the tables that a plan reads. Unlike the catalog's, they never lag behind a commit or expire.
-func addTableMarks(r barn.Reader, herd string, p *plan.Plan, marks plan.Marks) error {
+// addTableMarks adds the marks of the tables that a run reads. Unlike the catalog's, they never lag behind a commit or expire.
+func addTableMarks(r barn.Reader, spec *model.Spec, p *plan.Plan, marks plan.Marks) error {
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
 		if b.Kind != plan.KindSource || b.ManagedTable() == "" {
 			continue
 		}
-		t, exists, err := metastore.Find(r, metastore.Name{Herd: herd, Table: b.ManagedTable()})
+		version := b.TableVersion
+		if i := slices.IndexFunc(spec.TableReads, func(read model.TableRead) bool { return read.Block == b.Name }); i >= 0 {
+			version = spec.TableReads[i].Version
+		}
+		stored, err := metastore.Marks(r, metastore.Name{Herd: spec.Herd, Table: b.ManagedTable()}, version)
 		if err != nil {
 			return err
 		}
-		schema := t.Schema
-		if exists && t.CheckVersion(b.TableVersion) == nil {
-			content, err := metastore.ContentOf(r, t.Name, b.TableVersion)
-			if err != nil {
-				return err
-			}
-			schema = content.Schema.WithMarks(t.Schema.Marks())
-		}
-		if columns := schema.Marks(); len(columns) > 0 {
+		if columns := (table.Schema{Fields: p.Schemas[b.Out].Fields}).WithMarks(stored).Marks(); len(columns) > 0 {
 			marks[b.Name] = append(marks[b.Name], columns...)
 		}
 	}
 	return nil
 }
 
-// tableInputs returns the inputs of a slice's sources that read managed tables.
-func tableInputs(r barn.Reader, spec *model.Spec, sl *model.SliceSpec) (inputs []*apiv1.InputFile, _ error) {
-	if _, isLive := r.Get(model.LivePrefix + spec.ID); !isLive {
-		return nil, nil // The slice is only being stopped, and its tables may be gone.
+// TableFiles returns the files that a source of a run reads from its managed table.
+//
+// Errors: Denied unless the node has a slice with that source, and the run is unfinished.
+func (m *Manager) TableFiles(r barn.Reader, node, run, block string) ([]metastore.File, error) {
+	denied := errs.E(errs.Denied, "list the files of a table", "node %s has no slice of run %.40q with the source %.80q", node, run, block)
+	placed, err := placedOn(r, node, run)
+	if _, isLive := r.Get(model.LivePrefix + run); err != nil || !isLive {
+		return nil, cmp.Or(err, error(denied))
 	}
-	for _, read := range spec.TableReads {
-		if !slices.Contains(sl.Sources, read.Block) {
-			continue
-		}
-		content, err := metastore.ContentOf(r, metastore.Name{Herd: spec.Herd, Table: read.Table}, read.Version)
-		if err != nil {
-			return nil, err
-		}
-		in := &apiv1.InputFile{Block: read.Block, Uri: read.URI(), Size: content.Size.Bytes}
-		for _, f := range content.Files {
-			in.Files = append(in.Files, &apiv1.InputFile{Digest: f.Digest, Size: f.Bytes})
-		}
-		inputs = append(inputs, in)
+	spec, err := m.tables.Spec(r, run)
+	if err != nil {
+		return nil, err
 	}
-	return inputs, nil
+	i := slices.IndexFunc(spec.TableReads, func(read model.TableRead) bool { return read.Block == block })
+	hasSource := func(name string) bool {
+		return spec.Slice(name) != nil && slices.Contains(spec.Slice(name).Sources, block)
+	}
+	if i < 0 || !slices.ContainsFunc(placed, hasSource) {
+		return nil, denied
+	}
+	content, err := metastore.ContentOf(r, metastore.Name{Herd: spec.Herd, Table: spec.TableReads[i].Table}, spec.TableReads[i].Version)
+	return content.Files, err
 }
 
 // readsTableFile reports whether a blob belongs to a table that a slice reads.

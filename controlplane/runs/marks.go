@@ -46,7 +46,7 @@ func (m *Manager) planOf(ctx context.Context, r barn.Reader, s *model.Spec) (run
 	}
 	marks, err := m.catalog.Marks(r, s, p)
 	if err == nil {
-		err = addTableMarks(r, s.Herd, p, marks)
+		err = addTableMarks(r, s, p, marks)
 	}
 	return runPlan{p, p.WithMarks(marks)}, err
 }

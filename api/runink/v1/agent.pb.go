@@ -3255,7 +3255,7 @@ type InputFile struct {
 	Rows          int64                  `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`       // set for an output that is to be published
 	Listing       bool                   `protobuf:"varint,5,opt,name=listing,proto3" json:"listing,omitempty"` // the file is the source's list of splits
 	Uri           string                 `protobuf:"bytes,6,opt,name=uri,proto3" json:"uri,omitempty"`          // for a source, the file's name in lineage and annotations
-	Files         []*InputFile           `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`      // the digests and sizes of a managed table's files; digest is then empty, and size is their sum
+	Table         bool                   `protobuf:"varint,7,opt,name=table,proto3" json:"table,omitempty"`     // the source reads a managed table, whose files TableService.Files lists; digest and size are empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3332,11 +3332,11 @@ func (x *InputFile) GetUri() string {
 	return ""
 }
 
-func (x *InputFile) GetFiles() []*InputFile {
+func (x *InputFile) GetTable() bool {
 	if x != nil {
-		return x.Files
+		return x.Table
 	}
-	return nil
+	return false
 }
 
 type EdgeEnd struct {
@@ -4297,15 +4297,15 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03env\x18\x02 \x01(\tR\x03env\x12\x12\n" +
 	"\x04file\x18\x03 \x01(\tR\x04file\x12\x12\n" +
-	"\x04auth\x18\x04 \x01(\bR\x04auth\"\xb9\x01\n" +
+	"\x04auth\x18\x04 \x01(\bR\x04auth\"\xa3\x01\n" +
 	"\tInputFile\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x12\n" +
 	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x18\n" +
 	"\alisting\x18\x05 \x01(\bR\alisting\x12\x10\n" +
-	"\x03uri\x18\x06 \x01(\tR\x03uri\x12*\n" +
-	"\x05files\x18\a \x03(\v2\x14.runink.v1.InputFileR\x05files\"\xad\x01\n" +
+	"\x03uri\x18\x06 \x01(\tR\x03uri\x12\x14\n" +
+	"\x05table\x18\a \x01(\bR\x05table\"\xad\x01\n" +
 	"\aEdgeEnd\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x12\x10\n" +
 	"\x03out\x18\x02 \x01(\bR\x03out\x12\x1d\n" +
@@ -4492,29 +4492,28 @@ var file_runink_v1_agent_proto_depIdxs = []int32{
 	31, // 52: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
 	31, // 53: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
 	31, // 54: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
-	35, // 55: runink.v1.InputFile.files:type_name -> runink.v1.InputFile
-	25, // 56: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	51, // 57: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	25, // 58: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	25, // 59: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	44, // 60: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	17, // 61: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	12, // 62: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	2,  // 63: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	37, // 64: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	40, // 65: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	43, // 66: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	0,  // 67: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
-	19, // 68: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	38, // 69: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	41, // 70: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	45, // 71: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	1,  // 72: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
-	68, // [68:73] is the sub-list for method output_type
-	63, // [63:68] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	25, // 55: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	51, // 56: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	25, // 57: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	25, // 58: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	44, // 59: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	17, // 60: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	12, // 61: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	2,  // 62: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	37, // 63: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	40, // 64: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	43, // 65: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	0,  // 66: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
+	19, // 67: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	38, // 68: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	41, // 69: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	45, // 70: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	1,  // 71: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
+	67, // [67:72] is the sub-list for method output_type
+	62, // [62:67] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }

@@ -709,6 +709,154 @@ func (*DropTableResponse) Descriptor() ([]byte, []int) {
 	return file_runink_v1_tables_proto_rawDescGZIP(), []int{10}
 }
 
+type TableFilesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`     // run ID
+	Block         string                 `protobuf:"bytes,2,opt,name=block,proto3" json:"block,omitempty"` // name of the source
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableFilesRequest) Reset() {
+	*x = TableFilesRequest{}
+	mi := &file_runink_v1_tables_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableFilesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableFilesRequest) ProtoMessage() {}
+
+func (x *TableFilesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_tables_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableFilesRequest.ProtoReflect.Descriptor instead.
+func (*TableFilesRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *TableFilesRequest) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *TableFilesRequest) GetBlock() string {
+	if x != nil {
+		return x.Block
+	}
+	return ""
+}
+
+type TableFilesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []*TableFile           `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"` // in the order of their rows
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableFilesResponse) Reset() {
+	*x = TableFilesResponse{}
+	mi := &file_runink_v1_tables_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableFilesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableFilesResponse) ProtoMessage() {}
+
+func (x *TableFilesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_tables_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableFilesResponse.ProtoReflect.Descriptor instead.
+func (*TableFilesResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *TableFilesResponse) GetFiles() []*TableFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type TableFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"` // digest of a blob
+	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`    // in bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableFile) Reset() {
+	*x = TableFile{}
+	mi := &file_runink_v1_tables_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableFile) ProtoMessage() {}
+
+func (x *TableFile) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_tables_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableFile.ProtoReflect.Descriptor instead.
+func (*TableFile) Descriptor() ([]byte, []int) {
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *TableFile) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *TableFile) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 var File_runink_v1_tables_proto protoreflect.FileDescriptor
 
 const file_runink_v1_tables_proto_rawDesc = "" +
@@ -762,13 +910,22 @@ const file_runink_v1_tables_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
 	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x13\n" +
-	"\x11DropTableResponse2\xe2\x02\n" +
+	"\x11DropTableResponse\"M\n" +
+	"\x11TableFilesRequest\x12\x19\n" +
+	"\x03run\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x03run\x12\x1d\n" +
+	"\x05block\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x05block\"@\n" +
+	"\x12TableFilesResponse\x12*\n" +
+	"\x05files\x18\x01 \x03(\v2\x14.runink.v1.TableFileR\x05files\"7\n" +
+	"\tTableFile\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size2\xa8\x03\n" +
 	"\fTableService\x12C\n" +
 	"\x04List\x12\x1c.runink.v1.ListTablesRequest\x1a\x1d.runink.v1.ListTablesResponse\x12:\n" +
 	"\x03Get\x12\x1a.runink.v1.GetTableRequest\x1a\x17.runink.v1.ManagedTable\x12J\n" +
 	"\aHistory\x12\x1e.runink.v1.TableHistoryRequest\x1a\x1f.runink.v1.TableHistoryResponse\x12B\n" +
 	"\aRestore\x12\x1e.runink.v1.RestoreTableRequest\x1a\x17.runink.v1.ManagedTable\x12A\n" +
-	"\x04Drop\x12\x1b.runink.v1.DropTableRequest\x1a\x1c.runink.v1.DropTableResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x04Drop\x12\x1b.runink.v1.DropTableRequest\x1a\x1c.runink.v1.DropTableResponse\x12D\n" +
+	"\x05Files\x12\x1c.runink.v1.TableFilesRequest\x1a\x1d.runink.v1.TableFilesResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_tables_proto_rawDescOnce sync.Once
@@ -782,7 +939,7 @@ func file_runink_v1_tables_proto_rawDescGZIP() []byte {
 	return file_runink_v1_tables_proto_rawDescData
 }
 
-var file_runink_v1_tables_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_runink_v1_tables_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_runink_v1_tables_proto_goTypes = []any{
 	(*ManagedTable)(nil),          // 0: runink.v1.ManagedTable
 	(*TableColumn)(nil),           // 1: runink.v1.TableColumn
@@ -795,29 +952,35 @@ var file_runink_v1_tables_proto_goTypes = []any{
 	(*RestoreTableRequest)(nil),   // 8: runink.v1.RestoreTableRequest
 	(*DropTableRequest)(nil),      // 9: runink.v1.DropTableRequest
 	(*DropTableResponse)(nil),     // 10: runink.v1.DropTableResponse
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+	(*TableFilesRequest)(nil),     // 11: runink.v1.TableFilesRequest
+	(*TableFilesResponse)(nil),    // 12: runink.v1.TableFilesResponse
+	(*TableFile)(nil),             // 13: runink.v1.TableFile
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 }
 var file_runink_v1_tables_proto_depIdxs = []int32{
-	11, // 0: runink.v1.ManagedTable.updated:type_name -> google.protobuf.Timestamp
+	14, // 0: runink.v1.ManagedTable.updated:type_name -> google.protobuf.Timestamp
 	1,  // 1: runink.v1.ManagedTable.columns:type_name -> runink.v1.TableColumn
-	11, // 2: runink.v1.TableVersion.time:type_name -> google.protobuf.Timestamp
+	14, // 2: runink.v1.TableVersion.time:type_name -> google.protobuf.Timestamp
 	0,  // 3: runink.v1.ListTablesResponse.tables:type_name -> runink.v1.ManagedTable
 	2,  // 4: runink.v1.TableHistoryResponse.versions:type_name -> runink.v1.TableVersion
-	3,  // 5: runink.v1.TableService.List:input_type -> runink.v1.ListTablesRequest
-	5,  // 6: runink.v1.TableService.Get:input_type -> runink.v1.GetTableRequest
-	6,  // 7: runink.v1.TableService.History:input_type -> runink.v1.TableHistoryRequest
-	8,  // 8: runink.v1.TableService.Restore:input_type -> runink.v1.RestoreTableRequest
-	9,  // 9: runink.v1.TableService.Drop:input_type -> runink.v1.DropTableRequest
-	4,  // 10: runink.v1.TableService.List:output_type -> runink.v1.ListTablesResponse
-	0,  // 11: runink.v1.TableService.Get:output_type -> runink.v1.ManagedTable
-	7,  // 12: runink.v1.TableService.History:output_type -> runink.v1.TableHistoryResponse
-	0,  // 13: runink.v1.TableService.Restore:output_type -> runink.v1.ManagedTable
-	10, // 14: runink.v1.TableService.Drop:output_type -> runink.v1.DropTableResponse
-	10, // [10:15] is the sub-list for method output_type
-	5,  // [5:10] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	13, // 5: runink.v1.TableFilesResponse.files:type_name -> runink.v1.TableFile
+	3,  // 6: runink.v1.TableService.List:input_type -> runink.v1.ListTablesRequest
+	5,  // 7: runink.v1.TableService.Get:input_type -> runink.v1.GetTableRequest
+	6,  // 8: runink.v1.TableService.History:input_type -> runink.v1.TableHistoryRequest
+	8,  // 9: runink.v1.TableService.Restore:input_type -> runink.v1.RestoreTableRequest
+	9,  // 10: runink.v1.TableService.Drop:input_type -> runink.v1.DropTableRequest
+	11, // 11: runink.v1.TableService.Files:input_type -> runink.v1.TableFilesRequest
+	4,  // 12: runink.v1.TableService.List:output_type -> runink.v1.ListTablesResponse
+	0,  // 13: runink.v1.TableService.Get:output_type -> runink.v1.ManagedTable
+	7,  // 14: runink.v1.TableService.History:output_type -> runink.v1.TableHistoryResponse
+	0,  // 15: runink.v1.TableService.Restore:output_type -> runink.v1.ManagedTable
+	10, // 16: runink.v1.TableService.Drop:output_type -> runink.v1.DropTableResponse
+	12, // 17: runink.v1.TableService.Files:output_type -> runink.v1.TableFilesResponse
+	12, // [12:18] is the sub-list for method output_type
+	6,  // [6:12] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_tables_proto_init() }
@@ -831,7 +994,7 @@ func file_runink_v1_tables_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_tables_proto_rawDesc), len(file_runink_v1_tables_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	TableService_History_FullMethodName = "/runink.v1.TableService/History"
 	TableService_Restore_FullMethodName = "/runink.v1.TableService/Restore"
 	TableService_Drop_FullMethodName    = "/runink.v1.TableService/Drop"
+	TableService_Files_FullMethodName   = "/runink.v1.TableService/Files"
 )
 
 // TableServiceClient is the client API for TableService service.
@@ -42,6 +43,8 @@ type TableServiceClient interface {
 	Restore(ctx context.Context, in *RestoreTableRequest, opts ...grpc.CallOption) (*ManagedTable, error)
 	// Drop removes a table with all its versions. It fails while a run is reading the table.
 	Drop(ctx context.Context, in *DropTableRequest, opts ...grpc.CallOption) (*DropTableResponse, error)
+	// Files lists the files that a source of a run reads. The calling node must have a slice with that source.
+	Files(ctx context.Context, in *TableFilesRequest, opts ...grpc.CallOption) (*TableFilesResponse, error)
 }
 
 type tableServiceClient struct {
@@ -102,6 +105,16 @@ func (c *tableServiceClient) Drop(ctx context.Context, in *DropTableRequest, opt
 	return out, nil
 }
 
+func (c *tableServiceClient) Files(ctx context.Context, in *TableFilesRequest, opts ...grpc.CallOption) (*TableFilesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TableFilesResponse)
+	err := c.cc.Invoke(ctx, TableService_Files_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // TableServiceServer is the server API for TableService service.
 // All implementations must embed UnimplementedTableServiceServer
 // for forward compatibility.
@@ -118,6 +131,8 @@ type TableServiceServer interface {
 	Restore(context.Context, *RestoreTableRequest) (*ManagedTable, error)
 	// Drop removes a table with all its versions. It fails while a run is reading the table.
 	Drop(context.Context, *DropTableRequest) (*DropTableResponse, error)
+	// Files lists the files that a source of a run reads. The calling node must have a slice with that source.
+	Files(context.Context, *TableFilesRequest) (*TableFilesResponse, error)
 	mustEmbedUnimplementedTableServiceServer()
 }
 
@@ -142,6 +157,9 @@ func (UnimplementedTableServiceServer) Restore(context.Context, *RestoreTableReq
 }
 func (UnimplementedTableServiceServer) Drop(context.Context, *DropTableRequest) (*DropTableResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Drop not implemented")
+}
+func (UnimplementedTableServiceServer) Files(context.Context, *TableFilesRequest) (*TableFilesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Files not implemented")
 }
 func (UnimplementedTableServiceServer) mustEmbedUnimplementedTableServiceServer() {}
 func (UnimplementedTableServiceServer) testEmbeddedByValue()                      {}
@@ -254,6 +272,24 @@ func _TableService_Drop_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TableService_Files_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TableFilesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TableServiceServer).Files(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TableService_Files_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TableServiceServer).Files(ctx, req.(*TableFilesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // TableService_ServiceDesc is the grpc.ServiceDesc for TableService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -280,6 +316,10 @@ var TableService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Drop",
 			Handler:    _TableService_Drop_Handler,
+		},
+		{
+			MethodName: "Files",
+			Handler:    _TableService_Files_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

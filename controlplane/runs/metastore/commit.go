@@ -13,7 +13,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// MaxFiles limits the files of a version, because the assignment of each slice that reads the version lists them all.
+// MaxFiles limits the files of a version, because every slice that reads it fetches them all, one after another.
 const MaxFiles = 2000
 
 // Write is a sink that writes a table.

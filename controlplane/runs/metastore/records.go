@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // Prefix starts the key of every Table.
@@ -155,6 +156,16 @@ func ContentOf(r barn.Reader, n Name, number int) (c Content, _ error) {
 	}
 	c.Size = Size{}.with(c.Files)
 	return c, nil
+}
+
+// Marks returns the PII columns of a table's latest version, and those of the given version if it exists.
+func Marks(r barn.Reader, n Name, number int) ([]plan.Field, error) {
+	t, exists, err := Find(r, n)
+	if !exists || number == t.Latest || t.CheckVersion(number) != nil {
+		return t.Schema.Marks(), err
+	}
+	content, err := ContentOf(r, n, number)
+	return append(t.Schema.Marks(), content.Schema.Marks()...), err
 }
 
 // Entry is a Version with what it inherits.

@@ -49,7 +49,7 @@ var notConfiguration = map[string]string{
 	"it starts a migration of data": "ArtifactService/SetStore AnnotationService/SetStore",
 	"it refers to uploaded files":   "SystemService/Put SystemService/Delete SystemService/PutExtension SystemService/DeleteExtension",
 	"it changes data or usage, and not a setting": "ForgettingService/Forget CatalogService/Delete CatalogService/SetTerm AnnotationService/Delete " +
-		"RunService/Delete StreamService/Delete StreamService/Release SiteService/ImportUsage",
+		"RunService/Delete StreamService/Delete StreamService/Release SiteService/ImportUsage TableService/Drop",
 }
 
 // TestEverySettingIsCovered fails when a service gains a method for operators or admins that is not classified above.

@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/metastore"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/internal/data/rewrite"
 	"github.com/runink/runink/internal/errs"
@@ -39,9 +40,34 @@ func (w *sweep) searchTables(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	before := w.record.OutputRows
 	for i := range all {
 		failure := errs.Wrap("table "+all[i].Table, w.searchTable(ctx, v, &all[i]))
 		if err := w.reportFailure(ctx, "", failure, "repeat the command, or drop the table"); err != nil {
+			return err
+		}
+	}
+	if w.record.OutputRows == before {
+		return nil
+	}
+	return w.reportLateReaders(ctx)
+}
+
+// reportLateReaders reports the runs that began during the search, and so may have copied the subject from a table.
+func (w *sweep) reportLateReaders(ctx context.Context) error {
+	v, err := w.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return err
+	}
+	for _, id := range runIDs(v) {
+		if w.searched[id] {
+			continue
+		}
+		spec, _, err := model.ReadRun(v, op, id)
+		if err == nil && spec.Herd == w.record.Herd && len(spec.TableReads) > 0 {
+			err = w.reportRemaining(id, "", "the run has read a table during the search; repeat the command after it has finished")
+		}
+		if err != nil {
 			return err
 		}
 	}

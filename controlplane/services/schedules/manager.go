@@ -11,7 +11,9 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/metastore"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -196,7 +198,7 @@ func (m *Manager) processSchedule(ctx context.Context, v barn.View, s *Schedule,
 		if isAuthError(err) {
 			kind, stopReason = CmdStop, cause(err)
 		} else if err == nil {
-			err = m.submit(ctx, s, run, &progress)
+			err = m.submit(ctx, v, s, run, &progress)
 		}
 		if err != nil && kind != CmdStop {
 			return nextDue, err
@@ -275,19 +277,12 @@ func (m *Manager) isRunActive(v barn.View, id string) (bool, error) {
 
 // submit submits a due run and records it in progress. A rejected submission is also recorded there, so
 // submit returns only errors that may be temporary.
-func (m *Manager) submit(ctx context.Context, s *Schedule, run dueRun, progress *Progress) error {
-	due := run.time
-	req := s.request(due)
-	req.RequestId = "schedule " + s.Herd + "/" + s.Name + " " + due.UTC().Format(time.RFC3339)
-	if run.commit != 0 { // A schedule that is removed and added again runs for the same commit again.
-		req.RequestId = fmt.Sprintf("schedule %s/%s %d commit %d", s.Herd, s.Name, s.Added.UnixNano(), run.commit)
-		progress.Commit = run.commit
-	}
-	r, err := m.cfg.Runs.Submit(ctx, s.Owner.Principal, req)
-	progress.Deferred = time.Time{}
+func (m *Manager) submit(ctx context.Context, v barn.View, s *Schedule, run dueRun, progress *Progress) error {
+	r, err := m.submitOnce(ctx, v, s, run)
+	progress.Deferred, progress.Seen = time.Time{}, max(progress.Seen, run.commit)
 	switch errs.KindOf(err) {
 	case errs.Invalid, errs.NotFound, errs.Denied, errs.Exhausted, errs.Unimplemented, errs.Conflict:
-		progress.SkipReason = "the run for " + due.Format(time.RFC3339) + " was rejected: " + cause(err)
+		progress.SkipReason = "the run for " + run.time.Format(time.RFC3339) + " was rejected: " + cause(err)
 		return nil
 	}
 	if err != nil {
@@ -296,8 +291,35 @@ func (m *Manager) submit(ctx context.Context, s *Schedule, run dueRun, progress 
 	for _, warning := range r.Warnings {
 		m.cfg.Log.Warn(warning, "herd", s.Herd, "schedule", s.Name, "run", r.Id)
 	}
-	progress.Run, progress.RunTime, progress.SkipReason = r.Id, due, ""
+	progress.Run, progress.RunTime, progress.SkipReason = r.Id, run.time, ""
+	if len(s.On) == 0 {
+		return nil
+	}
+	if v, err = m.view(ctx); err != nil {
+		return err
+	}
+	if spec, ok := v.Get(model.SpecPrefix + r.Id); ok { // The entry that created the spec has pinned the versions that the run reads.
+		progress.Seen = spec.Created
+	}
 	return nil
+}
+
+// submitOnce returns the run that an earlier leader has submitted without recording it, or else a new one.
+func (m *Manager) submitOnce(ctx context.Context, v barn.View, s *Schedule, run dueRun) (*apiv1.Run, error) {
+	req := s.request(run.time)
+	if run.commit == 0 {
+		req.RequestId = "schedule " + s.Herd + "/" + s.Name + " " + run.time.UTC().Format(time.RFC3339)
+		return m.cfg.Runs.Submit(ctx, s.Owner.Principal, req)
+	}
+	// The ID does not name the change, because a later one may have followed. Two runs at once could commit in the wrong order.
+	req.RequestId = fmt.Sprintf("schedule %s/%s %d after %d", s.Herd, s.Name, s.Added.UnixNano(), s.Seen)
+	data, _, isSubmitted := v.StoredResult(ctx, lifecycle.CmdSubmit, s.Owner.Principal, req.RequestId)
+	if !isSubmitted {
+		return m.cfg.Runs.Submit(ctx, s.Owner.Principal, req)
+	}
+	var submitted lifecycle.Submitted
+	err := json.Unmarshal(data, &submitted)
+	return &apiv1.Run{Id: submitted.Run}, errs.Wrap("decode result of "+lifecycle.CmdSubmit, err)
 }
 
 // request returns the submission request for a due time, without a request ID.

@@ -76,8 +76,8 @@ type Progress struct {
 	RunTime time.Time `json:"run_time,omitzero"`
 	// SkipReason is the reason why the last due time produced no run. It is empty if a run was or will be submitted.
 	SkipReason string `json:"why,omitempty"`
-	// Commit is the log index of the last change of the tables in On for which a run was submitted or rejected.
-	Commit uint64 `json:"commit,omitempty"`
+	// Seen is the log index up to which the changes of the tables in On have a run, or have had one rejected.
+	Seen uint64 `json:"seen,omitempty"`
 }
 
 // Schedule states.

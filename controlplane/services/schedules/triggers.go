@@ -14,8 +14,9 @@ import (
 )
 
 // A schedule with on= is stale if one of those tables has changed since its last run was submitted. It runs once it is stale,
-// its last run has finished, and its tables are current. A table is current unless another such schedule is about to write
-// it, or has failed to. A pipeline that joins a table with one that is derived from it therefore runs once, and sees both changes.
+// its last run has finished, and it is not waiting for any of its other tables. It waits for a table that another such schedule is
+// about to write, or has failed to write. A pipeline that joins a table with one that is derived from it therefore runs
+// once, and sees both changes. It never waits for a table that has changed already, or else a busy writer would starve it.
 
 // tableChange is the latest commit to any of a schedule's tables.
 type tableChange struct {
@@ -66,7 +67,7 @@ func (g *triggerGraph) due(s *Schedule) (_ tableChange, waits string, _ error) {
 		return tableChange{}, "", err
 	case last.missing != "":
 		return tableChange{}, "waiting for table " + last.missing + " to be written", nil
-	case last.commit == s.Commit:
+	case last.commit <= s.Seen:
 		return tableChange{}, "", nil
 	case g.isRunning(s):
 		return tableChange{}, "waiting for run " + s.Run + " to finish", nil
@@ -82,7 +83,7 @@ func (g *triggerGraph) isRunning(s *Schedule) bool {
 	return isLive
 }
 
-// blockerOf says which of a schedule's tables is not current, or returns "".
+// blockerOf says which of its tables a schedule must wait for, or returns "".
 func (g *triggerGraph) blockerOf(s *Schedule) (string, error) {
 	if blocker, ok := g.blockers[s]; ok {
 		return blocker, nil
@@ -90,8 +91,15 @@ func (g *triggerGraph) blockerOf(s *Schedule) (string, error) {
 	g.blockers[s] = ""
 	for _, table := range s.On {
 		name := metastore.Name{Herd: s.Herd, Table: table}
+		t, _, err := metastore.Find(g.r, name)
+		if err != nil {
+			return "", err
+		}
+		if t.Commit > s.Seen {
+			continue
+		}
 		for _, writer := range g.writers[name] {
-			state, err := g.unfinishedWork(writer, name)
+			state, err := g.unfinishedWork(writer, &t)
 			if err != nil {
 				return "", err
 			}
@@ -105,26 +113,22 @@ func (g *triggerGraph) blockerOf(s *Schedule) (string, error) {
 }
 
 // unfinishedWork says why a schedule has yet to write a table, or returns "".
-func (g *triggerGraph) unfinishedWork(s *Schedule, written metastore.Name) (string, error) {
-	last, err := g.lastChange(s)
-	switch isStale := last.commit != s.Commit; {
-	case err != nil:
-		return "", err
-	case isStale && s.state() != active:
-		return "is " + s.state(), nil
-	case isStale:
-		return "has yet to run", nil
-	case g.isRunning(s):
+func (g *triggerGraph) unfinishedWork(s *Schedule, written *metastore.Table) (string, error) {
+	if g.isRunning(s) {
 		return "is running", nil
 	}
 	if blocker, err := g.blockerOf(s); blocker != "" || err != nil {
 		return "is waiting too", err
 	}
-	t, _, err := metastore.Find(g.r, written)
-	if err != nil || t.Commit > s.Commit { // Any later write, such as a run by hand, repairs a failure.
+	last, err := g.lastChange(s)
+	switch isStale := last.commit > s.Seen; {
+	case err != nil || written.Commit > max(last.commit, s.Seen): // Any later write counts, also that of a run by hand.
 		return "", err
-	}
-	if s.SkipReason != "" {
+	case isStale && s.state() != active:
+		return "is " + s.state(), nil
+	case isStale:
+		return "has yet to run", nil
+	case s.SkipReason != "":
 		return "could not start its run", nil
 	}
 	_, st, err := model.ReadRun(g.r, "read run", s.Run)

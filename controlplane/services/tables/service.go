@@ -32,8 +32,9 @@ func Service() service.Definition {
 			v1.TableService_History_FullMethodName: rule(service.Viewer),
 			v1.TableService_Restore_FullMethodName: rule(service.Runner),
 			v1.TableService_Drop_FullMethodName:    rule(service.Admin), // Unlike a replacement, it cannot be undone.
+			v1.TableService_Files_FullMethodName:   {Allow: service.NodeRoles()},
 		},
-		New:       func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
+		New:       func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 		Commands:  register,
 		HerdInUse: metastore.HerdInUse,
 	}
@@ -41,7 +42,8 @@ func Service() service.Definition {
 
 type server struct {
 	v1.UnimplementedTableServiceServer
-	h *service.Host
+	h    *service.Host
+	runs *runs.Manager
 }
 
 type tableRequest interface {
@@ -170,4 +172,18 @@ func (s *server) Drop(ctx context.Context, req *v1.DropTableRequest) (*v1.DropTa
 		return nil, err
 	}
 	return &v1.DropTableResponse{}, s.h.Propose(ctx, cmdDrop, name, req.GetRequestId(), nil)
+}
+
+// Files implements TableService. An assignment does not list the files, because a node's assignments must fit in one message.
+func (s *server) Files(ctx context.Context, req *v1.TableFilesRequest) (*v1.TableFilesResponse, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	files, err := s.runs.TableFiles(v, service.CallerOf(ctx).Name, req.GetRun(), req.GetBlock())
+	out := &v1.TableFilesResponse{}
+	for _, f := range files {
+		out.Files = append(out.Files, &v1.TableFile{Digest: f.Digest, Size: f.Bytes})
+	}
+	return out, err
 }

@@ -84,6 +84,7 @@ func TestRunReadsOneVersion(t *testing.T) {
 	if got := s.outputOf(s.WaitSucceeded(reader.Id)); got != "-old\n" {
 		t.Errorf("the run has read %q, want the version of its submission", got)
 	}
+	expectError(t, inprocess.ErrOf(s.read(s.Context(), reader.Id, "from-t")), "has no slice")
 	if err := drop(); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +117,7 @@ func TestMarksReachLaterTables(t *testing.T) {
 	s.run(pipeline{name: "load", text: "ann\n", writes: []string{"t"}, column: plan.Field{Name: "a", Type: "string", PII: "email"}})
 	s.append("t", "bob\n")
 	s.run(pipeline{name: "first", reads: []string{"t"}, writes: []string{"u"}})
-	s.run(pipeline{name: "second", reads: []string{"u"}, writes: []string{"v"}})
+	s.run(pipeline{name: "second", reads: []string{"u"}, writes: []string{"v"}, column: plan.Field{Name: "A_", Type: "string"}})
 	for _, name := range []string{"t", "u", "v"} {
 		got, err := s.tables().Get(s.Context(), &v1.GetTableRequest{Herd: herd, Name: name})
 		if err != nil || got.Columns[0].Pii != "email" {

@@ -18,7 +18,8 @@ const herd = "analytics"
 // site is a cluster whose slices write the parameter "text" to every sink, followed by the content of their tables.
 type site struct {
 	*inprocess.Cluster
-	mu sync.Mutex
+	agent *inprocess.Agent
+	mu    sync.Mutex
 	// gates holds, by text, channels that slices wait for. failing holds the texts for which slices fail.
 	gates   map[string]chan struct{}
 	failing map[string]bool
@@ -26,9 +27,9 @@ type site struct {
 
 func newSite(c *inprocess.Cluster) *site {
 	s := &site{Cluster: c, gates: map[string]chan struct{}{}, failing: map[string]bool{}}
-	agent := c.Worker("w1", inprocess.NewLiveSet())
-	agent.Features, agent.Work = []string{feature.NodePlanVersion5}, s.work
-	agent.Start()
+	s.agent = c.Worker("w1", inprocess.NewLiveSet())
+	s.agent.Features, s.agent.Work = []string{feature.NodePlanVersion5}, s.work
+	s.agent.Start()
 	c.WaitReady("w1")
 	return s
 }
@@ -45,13 +46,14 @@ func (s *site) work(ctx context.Context, as *v1.SliceAssignment) inprocess.Exit 
 		}
 	}
 	for _, in := range as.Inputs {
-		for _, f := range in.Files {
-			content, err := s.Download(f.Digest)
-			if err != nil {
-				return inprocess.Exit{Exit: &v1.SliceExit{Reason: "exit", Code: 1, Kind: "unavailable", Message: err.Error()}}
-			}
-			text += content
+		if !in.Table {
+			continue
 		}
+		content, err := s.read(ctx, as.Key.Run, in.Block)
+		if err != nil {
+			return inprocess.Exit{Exit: &v1.SliceExit{Reason: "launch_failed", Kind: "unavailable", Message: err.Error()}}
+		}
+		text += content
 	}
 	if fails {
 		return inprocess.Exit{Exit: &v1.SliceExit{Reason: "exit", Code: 1, Kind: "invalid", Message: "injected"}}
@@ -61,6 +63,18 @@ func (s *site) work(ctx context.Context, as *v1.SliceAssignment) inprocess.Exit 
 		parts[block] = text
 	}
 	return inprocess.Success(parts)
+}
+
+func (s *site) read(ctx context.Context, run, block string) (text string, _ error) {
+	resp, err := v1.NewTableServiceClient(s.agent.API).Files(ctx, &v1.TableFilesRequest{Run: run, Block: block})
+	for _, f := range resp.GetFiles() {
+		content, err := s.Download(f.Digest)
+		if err != nil {
+			return "", err
+		}
+		text += content
+	}
+	return text, err
 }
 
 // hold makes the slices with the given text wait until release is called.

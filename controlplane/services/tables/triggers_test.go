@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -78,6 +79,54 @@ func TestTriggers(t *testing.T) {
 	s.expect("c", 0, "c\n2\n3\n4\nb\n2\n3\n4\n")
 	if b, c := len(s.history("b")), len(s.history("c")); b != 3 || c != 3 {
 		t.Errorf("b has %d versions and c has %d, want three each", b, c)
+	}
+}
+
+func TestBusyWriterDoesNotStarveItsReader(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	s.mustSchedule(derived("b", "a"), derived("c", "b"))
+	s.replace("a", "1\n")
+	s.awaitReasons(nil)
+	release := s.hold("b\n")
+	s.replace("a", "2\n")
+	s.replace("b", "by hand\n")
+	s.Eventually("a run of c", func() error {
+		if n := len(s.history("c")); n != 2 {
+			return fmt.Errorf("c has %d versions", n)
+		}
+		return nil
+	})
+	release()
+	s.awaitReasons(nil)
+	s.expect("c", 0, "c\nb\n2\n")
+}
+
+// The leader submits a run but loses the response, and the table changes again before the retry.
+func TestUnrecordedRunIsAdopted(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	s.mustSchedule(derived("b", "a"))
+	releaseFirst, releaseSecond, releaseReader := s.hold("1\n"), s.hold("2\n"), s.hold("b\n")
+	s.Submit(pipeline{text: "1\n", writes: []string{"a"}}.plan())
+	second := s.Submit(pipeline{text: "2\n", writes: []string{"a"}}.plan())
+	defer fault.Arm("runs.submit.committed", 1, func(string) error {
+		releaseSecond()
+		return fault.ErrInjected
+	})()
+	releaseFirst()
+	s.WaitSucceeded(second.Id)
+	s.Eventually("the schedule waits for its first run", func() error {
+		got, err := s.schedules().Get(s.Context(), &v1.GetScheduleRequest{Herd: herd, Name: "b"})
+		if err == nil && !strings.HasPrefix(got.Reason, "waiting for run") {
+			err = fmt.Errorf("the reason is %q", got.Reason)
+		}
+		return err
+	})
+	releaseReader()
+	s.awaitReasons(nil)
+	s.expect("b", 1, "b\n1\n")
+	s.expect("b", 0, "b\n2\n")
+	if n := len(s.history("b")); n != 2 {
+		t.Errorf("b has %d versions, want one for each change", n)
 	}
 }
 

@@ -57,12 +57,12 @@ func (s Schema) Marks() []plan.Field {
 	return slices.DeleteFunc(slices.Clone(s.Fields), func(f plan.Field) bool { return f.PII == "" })
 }
 
-// WithMarks returns a copy in which the columns that are named in marks are PII too.
+// WithMarks returns a copy in which the columns that are named in marks are PII too. Names match as they do when a source reads a file.
 func (s Schema) WithMarks(marks []plan.Field) Schema {
 	s.Fields = slices.Clone(s.Fields)
 	for _, mark := range marks {
 		for i := range s.Fields {
-			if f := &s.Fields[i]; f.PII == "" && plan.FoldName(f.Name) == plan.FoldName(mark.Name) {
+			if f := &s.Fields[i]; f.PII == "" && plan.NormalizeName(f.Name) == plan.NormalizeName(mark.Name) {
 				f.PII, f.Mask = mark.PII, mark.Mask
 			}
 		}
