@@ -28,7 +28,7 @@ const wideningPipeline = `@language("0.5")
 Feature: Widen
 
   Scenario: Notes
-    @source("s3://lake/in/*.csv", name=notes, endpoint="ENDPOINT", on_error=fail) @secret("lake", as="auth")
+    @source("s3://lake/in/*.csv", name=notes, endpoint="ENDPOINT", on_error=fail) @contract("note.odcs.yaml") @secret("lake", as="auth")
 
     @step("sql", on_error=fail)
     When each note is repeated
@@ -37,6 +37,16 @@ Feature: Widen
       """
 
     @sink("s3://lake/out/part-{#}.csv", endpoint="ENDPOINT", on_error=fail) @secret("lake", as="auth")
+`
+
+// noteContract keeps the compiler from sampling the source, whose endpoint only the guests can resolve.
+const noteContract = `apiVersion: v3.1.0
+kind: DataContract
+schema:
+  - name: Note
+    properties:
+      - {name: id, logicalType: integer, required: true}
+      - {name: note, logicalType: string, required: true}
 `
 
 // A pipeline without annotations for placement writes more to S3 than a node's disk holds. The node of its coordinator
@@ -66,9 +76,10 @@ func TestOutputLargerThanAnyDisk(t *testing.T) {
 	address, err := c.Expose(strings.TrimPrefix(store.Endpoint, "http://"))
 	must(err)
 	keys, pipeline, secret := filepath.Join(dir, "keys"), filepath.Join(dir, "widen.dsl"), store.Key+":"+store.Secret
+	must(os.WriteFile(filepath.Join(dir, "note.odcs.yaml"), []byte(noteContract), 0o600))
 	must(os.WriteFile(keys, []byte(secret), 0o600))
 	must(os.WriteFile(pipeline, []byte(strings.ReplaceAll(wideningPipeline, "ENDPOINT", "http://"+address)), 0o600))
-	cli := &operator.CLI{Bin: c.CLI.Bin, Config: c.CLI.Config, Env: []string{"AWS_REGION=us-east-1", "RUNINK_SECRET_LAKE=" + secret}}
+	cli := &operator.CLI{Bin: c.CLI.Bin, Config: c.CLI.Config}
 	var id string
 	for _, args := range [][]string{
 		{"herd", "put", "wide"},
