@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/internal/units"
 	"github.com/runink/runink/pipeline/bundle"
 	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/pipeline/infer"
 )
 
 // runFlags holds the flags of `runink run`.
@@ -275,6 +276,10 @@ func sourceFiles(p *plan.Plan, dir string, params, inputFiles map[string]string,
 		delete(inputFiles, b.Name)
 		if !ok && (b.Connector != nil || b.ManagedTable() != "") {
 			continue // needs no file
+		}
+		if b.ManagedTable() != "" && infer.FormatOf(path) != b.Format {
+			return nil, errs.E(errs.Invalid, "run", "source %s reads a table, so its input must be a .parquet file", b.Name).
+				WithField("--input").WithHint(`convert the file with: runink sql "FROM read('%s')" --out input.parquet`, path)
 		}
 		if !ok {
 			uri := expand.Replace(b.URI)

@@ -100,6 +100,10 @@ func inferFile(c *cobra.Command, file string, rows int) (*infer.Table, error) {
 		}
 		return t, t.Complete(nil, nil, readOptions)
 	}
+	if name, isTable := strings.CutPrefix(file, plan.TableScheme); isTable {
+		return nil, errs.E(errs.Unimplemented, c.CommandPath(), "this command does not read tables").
+			WithHint(`use runink table get %[1]s for the columns, or runink sql "FROM %[1]s" for the rows`, name)
+	}
 	if plan.Scheme(file) != "" {
 		return inspectURI(c, file, readOptions, rows)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/metastore"
@@ -28,8 +29,8 @@ func tableWrites(spec *model.Spec, built, marked *plan.Plan) (writes []metastore
 // checkTables rejects a submission that its tables would refuse now. A run with dependencies is not checked, because they may
 // create or change the tables.
 func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptions) (warnings []string, _ error) {
-	if len(spec.Dependencies) > 0 {
-		return nil, nil
+	if err := checkMaskedRewrites(spec, p); err != nil || len(spec.Dependencies) > 0 {
+		return nil, err
 	}
 	if _, _, err := metastore.Resolve(r, spec); err != nil && !(opts.mayLackTables && errors.Is(err, errs.NotFound)) {
 		return nil, err
@@ -44,11 +45,25 @@ func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptio
 	return warnings, nil
 }
 
-// addTableMarks adds the marks of the tables that a run reads. Unlike the catalog's, they never lag behind a commit or expire.
-func addTableMarks(r barn.Reader, spec *model.Spec, p *plan.Plan, marks plan.Marks) error {
+// checkMaskedRewrites keeps a herd's setting from replacing the only copy of a table's values with their masks.
+func checkMaskedRewrites(spec *model.Spec, p *plan.Plan) error {
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
-		if b.Kind != plan.KindSource || b.ManagedTable() == "" {
+		masked := p.MaskedColumns(b, spec.Mask)
+		if b.ManagedTable() != "" && len(masked) > 0 && !b.Mask && table.Rewrites(p, b) {
+			return errs.E(errs.Invalid, "submit run", "herd %s masks personal data, so rewriting table %s would replace the values of %s with their masks",
+				spec.Herd, b.ManagedTable(), strings.Join(masked, ", ")).WithHint("if that is intended, set mask=true on the sink, or --out-key mask=true")
+		}
+	}
+	return nil
+}
+
+// addTableMarks adds the marks of the tables that a run reads or writes, depending on kind.
+// Unlike the catalog's, they never lag behind a commit or expire.
+func addTableMarks(r barn.Reader, spec *model.Spec, p *plan.Plan, kind plan.BlockKind, marks plan.Marks) error {
+	for i := range p.Blocks {
+		b := &p.Blocks[i]
+		if b.Kind != kind || b.ManagedTable() == "" {
 			continue
 		}
 		version := b.TableVersion
@@ -59,7 +74,8 @@ func addTableMarks(r barn.Reader, spec *model.Spec, p *plan.Plan, marks plan.Mar
 		if err != nil {
 			return err
 		}
-		if columns := (table.Schema{Fields: p.Schemas[b.Out].Fields}).WithMarks(stored).Marks(); len(columns) > 0 {
+		schema, _ := p.SchemaOf(b)
+		if columns := (table.Schema{Fields: schema.Fields}).WithMarks(stored).Marks(); len(columns) > 0 {
 			marks[b.Name] = append(marks[b.Name], columns...)
 		}
 	}

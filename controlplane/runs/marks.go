@@ -17,6 +17,8 @@ import (
 type Catalog interface {
 	// Marks returns the marks for the sources of a run. It uses only the herd, parameters and inputs of s.
 	Marks(r barn.Reader, s *model.Spec, p *plan.Plan) (plan.Marks, error)
+	// SinkMarks is like Marks for the datasets that a run has written.
+	SinkMarks(r barn.Reader, s *model.Spec, p *plan.Plan) (plan.Marks, error)
 	// CatchUp ingests the runs that have just finished, if it can. CatchUpFor skips that if the bundle is that of the
 	// pipeline's last run, because it costs a Raft entry.
 	CatchUp(ctx context.Context)
@@ -35,8 +37,22 @@ type runPlan struct{ built, marked *plan.Plan }
 
 // MarkedPlan returns the plan of a run with the catalog's current marks. The caller must not modify it.
 func (m *Manager) MarkedPlan(ctx context.Context, r barn.Reader, s *model.Spec) (*plan.Plan, error) {
-	p, err := m.planOf(ctx, r, s)
+	p, err := m.planOfOutputs(ctx, r, s)
 	return p.marked, err
+}
+
+// planOfOutputs is like planOf, but also has the marks of the datasets that the run has written. A run that appends to a marked
+// table need not know the marks, and its outputs hold the same rows.
+func (m *Manager) planOfOutputs(ctx context.Context, r barn.Reader, s *model.Spec) (runPlan, error) {
+	p, err := m.planOf(ctx, r, s)
+	if err != nil || m.catalog == nil {
+		return p, err
+	}
+	marks, err := m.catalog.SinkMarks(r, s, p.built)
+	if err == nil {
+		err = addTableMarks(r, s, p.built, plan.KindSink, marks)
+	}
+	return runPlan{p.built, p.marked.WithMarks(marks)}, err
 }
 
 func (m *Manager) planOf(ctx context.Context, r barn.Reader, s *model.Spec) (runPlan, error) {
@@ -46,7 +62,7 @@ func (m *Manager) planOf(ctx context.Context, r barn.Reader, s *model.Spec) (run
 	}
 	marks, err := m.catalog.Marks(r, s, p)
 	if err == nil {
-		err = addTableMarks(r, s, p, marks)
+		err = addTableMarks(r, s, p, plan.KindSource, marks)
 	}
 	return runPlan{p, p.WithMarks(marks)}, err
 }

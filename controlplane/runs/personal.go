@@ -107,7 +107,7 @@ func (m *Manager) usesOf(ctx context.Context, r barn.Reader, spec *model.Spec, s
 	if len(blocks) == 0 {
 		return nil, nil
 	}
-	p, err := m.planOf(ctx, r, spec)
+	p, err := m.planOfOutputs(ctx, r, spec)
 	if err != nil {
 		return nil, err
 	}

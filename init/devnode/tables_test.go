@@ -20,7 +20,7 @@ func TestTablesBetweenPipelines(t *testing.T) {
 	}
 	query := func(want, text string) {
 		t.Helper()
-		m.expect(want+" exit status 0", "sql", "--herd", "dev", "--format", "csv", text)
+		m.expect(`^run \w+ `+want+" exit status 0", "sql", "--herd", "dev", "--format", "csv", text)
 	}
 	awaitVersion := func(table, version string) (run string) {
 		t.Helper()
@@ -41,10 +41,11 @@ func TestTablesBetweenPipelines(t *testing.T) {
 	m.expect(`status 0`, "check", contacts)
 	m.expect("^contacts runs after each change of shop.orders", "schedule", "add", contacts)
 	awaitVersion("contacts", "1")
-	m.finish(noWarning, load("3,cy@example.org\n"))
+	m.write("plain.csv", "id,mail\n3,cy@example.org\n")
+	unmarked := m.finish("submitted", m.pipeline("plain.dsl", "", `@source("file://plain.csv")`, `@sink("table://shop.orders", mode=append)`))
 	derived := awaitVersion("contacts", "2")
 	query("id,contact 1,ANN@EXAMPLE.ORG 2,BOB@EXAMPLE.ORG 3,CY@EXAMPLE.ORG", "SELECT * FROM contacts")
-	query(" n 2", "SELECT count(*) AS n FROM read('table://shop.orders', version => 1)")
+	query("n 2", "SELECT count(*) AS n FROM read('table://shop.orders', version => 1)")
 	m.expect(`table://contacts.*table://shop.orders.*raw.csv`, "lineage", "--up", "dev/table://contacts")
 
 	m.expect("status [^0]", "run", "--wait", load("4,dee@example.org\n", ` @quality("rowCount", mustBe=2)`))
@@ -54,19 +55,33 @@ func TestTablesBetweenPipelines(t *testing.T) {
 
 	viewer := m.cli()
 	viewer.Env = []string{"RUNINK_API_KEY=" + regexp.MustCompile(`rk_\S+`).FindString(m.runCLI("apikey", "create", "--herd", "dev", "--role", "viewer"))}
-	if got, err := viewer.Run(m.ctx, "show", derived+"/contacts"); err != nil || strings.Contains(got, "ANN@") || !strings.Contains(got, "***") {
-		t.Errorf("a viewer got %q, %v", got, err)
+	tagged := m.finish(noWarning, m.pipeline("tagged.dsl", "", `@source("file://plain.csv")`, `@sink("file://tagged.csv")`))
+	m.runCLI("catalog", "set", "dev/file://tagged.csv", "--column", "mail", "--tag", "pii")
+	for _, output := range []string{derived + "/contacts", unmarked + "/orders", tagged + "/tagged"} {
+		if got, err := viewer.Run(m.ctx, "show", output); err != nil || strings.Contains(got, "@") || !strings.Contains(got, "***") {
+			t.Errorf("%s: a viewer got %q, %v", output, got, err)
+		}
 	}
+	m.expect(unmarked, "forget", "cy@example.org", "--herd", "dev", "--dry-run")
 
 	m.expect("table://contacts.*table://shop.orders.*status 0", "forget", "ann@example.org", "--herd", "dev")
 	query("id,mail 2,bob@example.org 3,cy@example.org", "SELECT * FROM shop.orders")
 	query("id,contact 2,BOB@EXAMPLE.ORG", "SELECT * FROM read('table://contacts', version => 1)")
 
-	m.expect("status 0", "sql", "--herd", "dev", "--out", "table://shop.orders", "SELECT * FROM shop.orders")
+	merge := []string{"sql", "--herd", "dev", "--out", "table://shop.orders", "SELECT * FROM shop.orders"}
+	m.runCLI("herd", "mask", "dev", "on")
+	m.expect("would replace the values of mail.*status [^0]", merge...)
+	m.runCLI("herd", "mask", "dev", "off")
+	m.expect(`^run \w+ exit status 0`, merge...)
 	awaitVersion("contacts", "3")
 	m.expect(`shop.orders dev 3 2 \S+ \S+ 1 `, "table", "list")
 	m.expect("version 4 of table shop.orders has the 1 row of version 1", "table", "restore", "shop.orders", "--version", "1")
 	awaitVersion("contacts", "4")
+	query("id,contact 2,BOB@EXAMPLE.ORG", "SELECT * FROM contacts")
+	for _, change := range [][2]string{{"id, mail AS address", `"mail" of table shop.orders is gone`}, {"id::TEXT AS id, address AS mail", "from int64 to string"}} {
+		m.runCLI("sql", "--herd", "dev", "--out", "table://shop.orders", "SELECT "+change[0]+" FROM shop.orders")
+		m.eventually("the rejection of the reader", func() bool { return strings.Contains(m.runCLI("schedule", "list"), change[1]) })
+	}
 	query("id,contact 2,BOB@EXAMPLE.ORG", "SELECT * FROM contacts")
 	m.runCLI("table", "drop", "shop.orders")
 	m.expect("on=shop.orders .* waiting for table shop.orders to be written", "schedule", "list")

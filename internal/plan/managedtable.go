@@ -15,6 +15,12 @@ const (
 	maxTableNamePart = 63
 )
 
+// TableColumn is a column of a managed table, with the name of its logical type.
+type TableColumn struct {
+	Name string `json:"name"`
+	Type string `json:"type"`
+}
+
 // ParseTableName returns the canonical form of [SCHEMA.]TABLE, which is in lower case and omits the default schema.
 func ParseTableName(text string) (string, error) {
 	parts := strings.Split(text, ".")

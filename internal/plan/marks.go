@@ -25,10 +25,14 @@ func (p *Plan) WithMarks(marks Marks) *Plan {
 	m := &marker{Plan: new(*p), added: map[schemaColumn]Field{}}
 	m.Schemas = maps.Clone(p.Schemas)
 	for _, b := range p.Blocks {
+		schema := b.Out
+		if b.Kind == KindSink && len(b.In) > 0 {
+			schema = b.In[0]
+		}
 		for _, mark := range marks[b.Name] {
-			for _, f := range p.Schemas[b.Out].Fields {
+			for _, f := range p.Schemas[schema].Fields {
 				if FoldName(f.Name) == FoldName(mark.Name) {
-					m.add(schemaColumn{b.Out, f.Name}, mark)
+					m.add(schemaColumn{schema, f.Name}, mark)
 				}
 			}
 		}

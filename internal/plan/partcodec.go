@@ -316,6 +316,7 @@ func (f *partCodec) block(b *Block) {
 		f.int(&b.Workers)
 		f.int(&b.TableVersion)
 		f.bool(&b.Appends)
+		codeList(f, &b.TableColumns, codeJSON)
 	}
 }
 

@@ -238,6 +238,8 @@ type Block struct {
 	// the rows that its managed table has.
 	TableVersion int  `json:"table_version,omitempty"`
 	Appends      bool `json:"appends,omitempty"`
+	// TableColumns holds the columns that the managed table of a source without a contract had at compile time.
+	TableColumns []TableColumn `json:"table_columns,omitempty"`
 	// Connector is set if a connector reads or writes the URI.
 	Connector *ConnectorInfo `json:"outside,omitempty"`
 	// ReadOptions holds a source's file format options, or nil if it has none. A sink uses only Delimiter, Compression,

@@ -112,3 +112,6 @@ func (p *Plan) QueryOf(b *Block) string {
 	}
 	return owner.Name
 }
+
+// QueryResultDir starts the path of the sink of a query that runs in a cluster and is only printed. All such queries share it.
+const QueryResultDir = "runink-sql/"

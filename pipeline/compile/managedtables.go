@@ -90,6 +90,7 @@ func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint str
 		}
 		return fail(err.Error(), "%s, or add a contract", hint)
 	}
+	b.TableColumns = info.Schema.Columns()
 	t, err := readEmptyFile(info.Schema)
 	if err == nil {
 		t.Sampled = int(info.Rows)

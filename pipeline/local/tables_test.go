@@ -74,7 +74,7 @@ func TestRefusedWriteChangesNoTable(t *testing.T) {
 	for query, want := range map[string]string{
 		"SELECT 'x' AS a":                               `column "a" has type`,
 		"SELECT 1 AS a, 2 AS b":                         `the table has no column "b"`,
-		"SELECT (a::TEXT || 'x')::BIGINT AS a FROM t":  "reject row",
+		"SELECT (a::TEXT || 'x')::BIGINT AS a FROM t":   "reject row",
 		"SELECT * FROM read('table://t', version => 1)": "only its latest version",
 	} {
 		if err := runQuery(t, dir, query, local.Options{}, `"table://u"`, appendT); !strings.Contains(fmt.Sprint(err), want) {
@@ -121,5 +121,24 @@ func TestStreamHidesTable(t *testing.T) {
 	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(dsl))
 	if err != nil || !strings.Contains(r.Diags.Render(), "stream t hides table t") || slices.Contains(r.Plans[0].ManagedTables("source"), "t") {
 		t.Errorf("Source = %v, %s; want the file, with a warning", err, r.Diags.Render())
+	}
+}
+
+func TestDamagedTable(t *testing.T) {
+	dir, copied := t.TempDir(), t.TempDir()
+	mustRun(t, dir, "SELECT 1 AS a", appendT)
+	mustRun(t, dir, "SELECT 2 AS a", appendT)
+	files := filepath.Dir(tabledir.In(dir).Files("t"))
+	if err := os.CopyFS(filepath.Dir(tabledir.In(copied).Files("t")), os.DirFS(files)); err != nil {
+		t.Fatal(err)
+	}
+	mustRun(t, copied, "SELECT sum(a) AS a FROM t", replaceT)
+	expectRows(t, copied, "FROM t", "a 3")
+
+	if err := os.Remove(filepath.Join(files, "0000000001.parquet")); err != nil {
+		t.Fatal(err)
+	}
+	if err := runQuery(t, dir, "FROM t", local.Options{}, `"file://out.csv"`); !strings.Contains(fmt.Sprint(err), "only 1 of its 2 files") {
+		t.Errorf("error = %v, want a missing file", err)
 	}
 }

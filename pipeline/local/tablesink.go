@@ -18,8 +18,9 @@ type tableSink struct {
 	name    string
 	appends bool
 	schema  table.Schema
-	// rewrites is the version that the run reads and replaces, or 0. See table.Rewrites.
-	rewrites int
+	// rewrites is the result of table.Rewrites, and first is the version that the table had when the run began.
+	rewrites bool
+	first    int
 	rows     int64
 
 	current, next tabledir.Table // set by Prepare; current is zero if the table is new
@@ -30,9 +31,7 @@ func newTableSink(p *plan.Plan, b *plan.Block, dir tabledir.Dir) (*tableSink, er
 	s := &tableSink{dir: dir, name: b.ManagedTable(), appends: b.Appends, schema: table.SchemaOf(p, b, p.MaskedColumns(b, false))}
 	s.FileSink = files.FileSink{Path: dir.Incoming(s.name), Mode: files.FileModeSink}
 	err := s.planVersion()
-	if table.Rewrites(p, b) {
-		s.rewrites = s.current.Version
-	}
+	s.rewrites, s.first = table.Rewrites(p, b), s.current.Version
 	return s, err
 }
 
@@ -40,14 +39,15 @@ func (s *tableSink) planVersion() (err error) {
 	if s.current, err = s.dir.Read(s.name); err != nil && !errors.Is(err, errs.NotFound) {
 		return err
 	}
-	if s.rewrites != 0 && s.rewrites != s.current.Version {
-		return table.Overtaken(s.name, s.rewrites, s.current.Version)
+	if s.rewrites && s.first != s.current.Version {
+		return table.Overtaken(s.name, s.first, s.current.Version)
 	}
-	s.next = tabledir.Table{Version: s.current.Version + 1, Rows: s.rows, Schema: s.schema}
+	s.next = tabledir.Table{Version: s.current.Version + 1, Rows: s.rows, Files: 1, Schema: s.schema}
 	if !s.keepsRows() {
 		return nil
 	}
 	s.next.Rows += s.current.Rows
+	s.next.Files += s.current.Files
 	s.next.Schema, err = s.current.Schema.Append(s.name, s.schema)
 	return err
 }
@@ -82,8 +82,7 @@ func tablePath(b *plan.Block, dir tabledir.Dir) (string, error) {
 	case b.TableVersion != 0:
 		return "", errs.E(errs.Unimplemented, "", "a local table keeps only its latest version").WithHint("remove version=, or run the pipeline in a cluster")
 	}
-	_, err := dir.Read(name)
-	return dir.Files(name), err
+	return dir.Files(name), dir.Check(name)
 }
 
 // lockTables takes the lock that the run's tableSinks need, if it has any.

@@ -6,6 +6,7 @@
 package tabledir
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,12 +31,14 @@ func In(dir string) Dir { return Dir(filepath.Join(dir, relativePath)) }
 const (
 	relativePath    = ".runink/tables"
 	descriptionFile = ".table.json"
+	filePattern     = "*.parquet"
 )
 
 // Table describes the latest version of a table.
 type Table struct {
 	Version int          `json:"version"`
 	Rows    int64        `json:"rows"`
+	Files   int          `json:"files"`
 	Schema  table.Schema `json:"schema"`
 }
 
@@ -44,7 +47,7 @@ func (d Dir) path(elements ...string) string {
 }
 
 // Files returns the pattern of a table's files, whose names are in the order of the writes.
-func (d Dir) Files(name string) string { return d.path(name, "*.parquet") }
+func (d Dir) Files(name string) string { return d.path(name, filePattern) }
 
 // Incoming returns the path at which a writer that holds the lock puts its file for Commit.
 func (d Dir) Incoming(name string) string { return d.path("." + name + ".parquet") }
@@ -56,7 +59,8 @@ func (d Dir) Names() (names []string, err error) {
 		return nil, nil
 	}
 	for _, e := range entries {
-		if canonical, err := plan.ParseTableName(e.Name()); err == nil && canonical == e.Name() {
+		_, statErr := os.Stat(d.path(e.Name(), descriptionFile))
+		if canonical, err := plan.ParseTableName(e.Name()); err == nil && statErr == nil && canonical == e.Name() {
 			names = append(names, canonical)
 		}
 	}
@@ -74,9 +78,26 @@ func (d Dir) Read(name string) (t Table, err error) {
 		return t, errs.Wrap("read table "+name, err)
 	}
 	if err := json.Unmarshal(data, &t); err != nil || t.Version < 1 || len(t.Schema.Fields) == 0 {
-		return Table{}, errs.E(errs.Corrupt, "read table "+name, "%s is damaged", d.path(name, descriptionFile)).WithHint("remove %s, and write the table again", d.path(name))
+		return Table{}, d.corrupt(name, descriptionFile+" is damaged")
 	}
 	return t, nil
+}
+
+func (d Dir) corrupt(name, cause string) error {
+	return errs.E(errs.Corrupt, "read table "+name, "%s", cause).WithHint("remove %s, and write the table again", d.path(name))
+}
+
+// Check is like Read, but also fails if one of the table's files is missing.
+func (d Dir) Check(name string) error {
+	t, err := d.Read(name)
+	if err != nil {
+		return err
+	}
+	found, err := fs.Glob(os.DirFS(d.path(name)), filePattern)
+	if err == nil && len(found) < t.Files {
+		return d.corrupt(name, fmt.Sprintf("it has only %d of its %d files", len(found), t.Files))
+	}
+	return err
 }
 
 // Lock excludes the other writers of all tables in the directory, which must exist.
@@ -99,19 +120,25 @@ func (d Dir) Commit(name string, next Table, appends bool) error {
 	return errs.Wrap("replace table "+name, d.replace(name, next))
 }
 
-// addFile writes the description first, so that a crash can neither leave rows without their PII marks nor reuse a file name.
+// addFile also describes the table beforehand, so that a crash can neither leave rows without their PII marks nor reuse a file name.
 func (d Dir) addFile(name, directory string, next Table) error {
-	data, err := json.Marshal(next)
-	if err != nil {
-		return err
-	}
-	if err := fsx.WriteFileAtomic(d.path(directory, descriptionFile), data, 0o644); err != nil {
+	before := next
+	before.Files--
+	if err := d.describe(directory, before); err != nil {
 		return err
 	}
 	if err := os.Rename(d.Incoming(name), d.path(directory, fmt.Sprintf("%010d.parquet", next.Version))); err != nil {
 		return err
 	}
-	return fsx.SyncDir(d.path(directory))
+	return d.describe(directory, next)
+}
+
+func (d Dir) describe(directory string, t Table) error {
+	data, err := json.Marshal(t)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(fsx.WriteFileAtomic(d.path(directory, descriptionFile), data, 0o644), fsx.SyncDir(d.path(directory)))
 }
 
 func (d Dir) replace(name string, next Table) error {
@@ -125,6 +152,11 @@ func (d Dir) replace(name string, next Table) error {
 	}
 	if err := d.addFile(name, directory, next); err != nil {
 		return err
+	}
+	if info, err := os.Lstat(d.path(name)); err == nil && info.IsDir() { // A copy of the directory has followed the link.
+		if err := os.RemoveAll(d.path(name)); err != nil {
+			return err
+		}
 	}
 	if err := os.Rename(link, d.path(name)); err != nil {
 		return err

@@ -135,7 +135,7 @@ type TableColumn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // column name
 	Type          string                 `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"` // for example int64, date or list(string)
-	Pii           string                 `protobuf:"bytes,3,opt,name=pii,proto3" json:"pii,omitempty"`   // the kind of personal data, if the column's writers have marked it
+	Pii           string                 `protobuf:"bytes,3,opt,name=pii,proto3" json:"pii,omitempty"`   // the kind of personal data, if the column is marked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

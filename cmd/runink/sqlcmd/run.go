@@ -173,7 +173,7 @@ func (r *queryRun) chooseSink(q *compile.Query) {
 		q.SinkFormat, q.SinkKeys = arrow.Def.Name, nil
 	}
 	if q.Sink == "-" && r.flags.herd != "" { // A cluster has no standard output.
-		q.Sink = "runink-sql/result." + cmp.Or(q.SinkFormat, "jsonl")
+		q.Sink = plan.QueryResultDir + "result." + cmp.Or(q.SinkFormat, "jsonl")
 	}
 }
 

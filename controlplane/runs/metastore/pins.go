@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -38,19 +39,19 @@ func CheckUnread(r barn.Reader, op string, n Name) error {
 
 // Resolve returns the sources of a run with the versions that they would read now, and the size of those tables.
 //
-// Errors: NotFound; Invalid if a source names a version that does not exist.
+// Errors: NotFound; Invalid if a source names a version that does not exist, or was compiled with other columns.
 func Resolve(r barn.Reader, run *model.Spec) (reads []model.TableRead, bytes int64, _ error) {
 	for _, read := range run.TableReads {
 		t, err := Read(r, Name{run.Herd, read.Table})
 		if err != nil {
 			return nil, 0, errs.Wrap("source "+read.Block, err)
 		}
-		if read.Version == 0 {
-			read.Version = t.Latest
-		}
-		if err := t.CheckVersion(read.Version); err != nil {
+		read.Version = cmp.Or(read.Version, t.Latest)
+		schema, err := t.SchemaOf(r, read.Version)
+		if err := cmp.Or(err, schema.CheckReader(t.Table, read.Columns)); err != nil {
 			return nil, 0, errs.Wrap("source "+read.Block, err)
 		}
+		read.Columns = nil
 		reads, bytes = append(reads, read), bytes+t.Size.Bytes
 	}
 	return reads, bytes, nil

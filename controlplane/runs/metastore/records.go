@@ -161,11 +161,22 @@ func ContentOf(r barn.Reader, n Name, number int) (c Content, _ error) {
 // Marks returns the PII columns of a table's latest version, and those of the given version if it exists.
 func Marks(r barn.Reader, n Name, number int) ([]plan.Field, error) {
 	t, exists, err := Find(r, n)
-	if !exists || number == t.Latest || t.CheckVersion(number) != nil {
+	if !exists || t.CheckVersion(number) != nil {
 		return t.Schema.Marks(), err
 	}
-	content, err := ContentOf(r, n, number)
-	return append(t.Schema.Marks(), content.Schema.Marks()...), err
+	schema, err := t.SchemaOf(r, number)
+	return append(t.Schema.Marks(), schema.Marks()...), err
+}
+
+// SchemaOf returns the schema of a version.
+//
+// Errors: as for CheckVersion.
+func (t *Table) SchemaOf(r barn.Reader, number int) (table.Schema, error) {
+	if err := t.CheckVersion(number); err != nil || number == t.Latest {
+		return t.Schema, err
+	}
+	content, err := ContentOf(r, t.Name, number)
+	return content.Schema, err
 }
 
 // Entry is a Version with what it inherits.

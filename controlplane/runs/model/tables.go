@@ -12,6 +12,8 @@ type TableRead struct {
 	Table string `json:"table"`
 	// Version is the version that every attempt reads. Unless the pipeline names it, it is 0 until the run's dependencies are satisfied.
 	Version int `json:"version,omitempty"`
+	// Columns is plan.Block.TableColumns until the version has been chosen.
+	Columns []plan.TableColumn `json:"columns,omitempty"`
 }
 
 // URI returns the table's name as a dataset.

@@ -37,7 +37,11 @@ func (s *Server) warnings(ctx context.Context, run *v1.Run) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	impacts, err := impactsOf(v, dataset.CheckRequest(run.GetHerd(), p, run.GetParams()))
+	req := dataset.CheckRequest(run.GetHerd(), p, run.GetParams())
+	req.Ports = slices.DeleteFunc(req.Ports, func(port *v1.CatalogPort) bool {
+		return strings.HasPrefix(port.GetUri(), "file://"+plan.QueryResultDir)
+	})
+	impacts, err := impactsOf(v, req)
 	return append(stale, dataset.Warnings(impacts)...), err
 }
 

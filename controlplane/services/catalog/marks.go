@@ -18,6 +18,30 @@ func (*Server) Marks(r barn.Reader, spec *model.Spec, p *plan.Plan) (plan.Marks,
 	return marksOf(r, spec, p, nil)
 }
 
+// SinkMarks implements runs.Catalog. It returns only the columns that users have tagged, because other runs may have written
+// other rows under the same name.
+func (*Server) SinkMarks(r barn.Reader, spec *model.Spec, p *plan.Plan) (plan.Marks, error) {
+	marks := plan.Marks{}
+	for i := range p.Blocks {
+		b := &p.Blocks[i]
+		if b.Kind != plan.KindSink {
+			continue
+		}
+		port := dataset.PortOf(p, b, spec.Params)
+		if port.URI == "" {
+			continue
+		}
+		columns, err := personalColumns(r, spec.Herd, port.URI, port, nil, func(*entry) bool { return true })
+		if err != nil {
+			return nil, err
+		}
+		if len(columns) > 0 {
+			marks[b.Name] = columns
+		}
+	}
+	return marks, nil
+}
+
 // PersonalColumns returns the PII columns of a dataset.
 func PersonalColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
 	return personalColumns(r, herd, uri, dataset.Port{Block: &plan.Block{}}, nil, func(*entry) bool { return false })

@@ -46,6 +46,11 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 		return nil, err
 	}
 	warnings := trial.GetWarnings()
+	if last, err := newTriggerGraph(v, nil).lastChange(&Schedule{Definition: *d}); err != nil {
+		return nil, err
+	} else if last.missing != "" {
+		warnings = append(warnings, "table "+last.missing+" does not exist; no change starts a run until it does")
+	}
 	if old, err := Read(v, "add schedule", d.Herd, d.Name); err == nil {
 		replaced, err := m.checkReplacement(ctx, &old.Definition, d)
 		if err != nil {

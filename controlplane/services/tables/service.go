@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -110,7 +111,11 @@ func (s *server) Get(ctx context.Context, req *v1.GetTableRequest) (*v1.ManagedT
 			}
 		}
 	}
-	return withColumns(summaryOf(&t), t.Schema)
+	marks, err := catalog.PersonalColumns(v, t.Herd, plan.TableScheme+t.Table)
+	if err != nil {
+		return nil, err
+	}
+	return withColumns(summaryOf(&t), t.Schema, marks)
 }
 
 func summaryOf(t *metastore.Table) *v1.ManagedTable {
@@ -120,8 +125,9 @@ func summaryOf(t *metastore.Table) *v1.ManagedTable {
 	}
 }
 
-func withColumns(out *v1.ManagedTable, schema table.Schema) (_ *v1.ManagedTable, err error) {
-	for _, f := range schema.Fields {
+// withColumns only shows the catalog's marks. A bundle that contained them would report them again, after they have been removed.
+func withColumns(out *v1.ManagedTable, schema table.Schema, catalogMarks []plan.Field) (_ *v1.ManagedTable, err error) {
+	for _, f := range schema.WithMarks(catalogMarks).Fields {
 		out.Columns = append(out.Columns, &v1.TableColumn{Name: f.Name, Type: schema.TypeOf(&f), Pii: f.PII})
 	}
 	out.Schema, err = json.Marshal(schema)
@@ -162,7 +168,7 @@ func (s *server) Restore(ctx context.Context, req *v1.RestoreTableRequest) (*v1.
 	if err := s.h.Propose(ctx, cmdRestore, restoration{name, int(req.GetVersion())}, req.GetRequestId(), &t); err != nil {
 		return nil, err
 	}
-	return withColumns(summaryOf(&t), t.Schema)
+	return withColumns(summaryOf(&t), t.Schema, nil)
 }
 
 // Drop implements TableService.

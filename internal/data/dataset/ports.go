@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/checkpoint"
@@ -40,6 +41,12 @@ func PortOf(p *plan.Plan, b *plan.Block, params map[string]string) Port {
 	if b.Kind != plan.KindDLQ {
 		port.Schema, _ = p.SchemaOf(b)
 		port.Schema.Fields = checkpoint.DeclaredFields(b, port.Schema.Fields)
+	}
+	if port.Written && b.ManagedTable() != "" { // Every column of a table is nullable, whatever one writer knows.
+		port.Schema.Fields = slices.Clone(port.Schema.Fields)
+		for i := range port.Schema.Fields {
+			port.Schema.Fields[i].Nullable = true
+		}
 	}
 	return port
 }

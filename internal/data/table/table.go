@@ -52,6 +52,30 @@ func (s Schema) described(f *plan.Field) *plan.Field {
 	return &described
 }
 
+// Columns returns the names and types of the columns.
+func (s Schema) Columns() (columns []plan.TableColumn) {
+	for _, f := range s.Fields {
+		columns = append(columns, plan.TableColumn{Name: f.Name, Type: s.TypeOf(&f)})
+	}
+	return columns
+}
+
+// CheckReader returns an Invalid error if a column that a reader was compiled with is gone, or has another type. The reader
+// would otherwise get nulls or converted values.
+func (s Schema) CheckReader(table string, compiled []plan.TableColumn) error {
+	for _, c := range compiled {
+		change := "is gone"
+		if i := plan.FieldIndex(s.Fields, c.Name); i >= 0 && s.TypeOf(&s.Fields[i]) == c.Type {
+			continue
+		} else if i >= 0 {
+			change = "has changed from " + c.Type + " to " + s.TypeOf(&s.Fields[i])
+		}
+		return errs.E(errs.Invalid, "", "column %q of table %s %s, so the pipeline must be compiled again", c.Name, table, change).
+			WithHint("rebuild the bundle, or add the schedule again")
+	}
+	return nil
+}
+
 // Marks returns the PII columns.
 func (s Schema) Marks() []plan.Field {
 	return slices.DeleteFunc(slices.Clone(s.Fields), func(f plan.Field) bool { return f.PII == "" })
@@ -93,7 +117,7 @@ func (s Schema) Append(table string, added Schema) (Schema, error) {
 			has, gets = s.described(&f).Shape().String(), added.described(&added.Fields[i]).Shape().String()
 		}
 		if has != gets {
-			return s, refuse("column %q has type %s in the table, but %s in the rows", f.Name, has, gets).WithHint("cast the column before the sink" + orReplace)
+			return s, refuse("column %q has type %s in the table, but %s in the rows", f.Name, has, gets).WithHint("cast the column, or declare its type in the source's contract or types=" + orReplace)
 		}
 	}
 	return s.WithMarks(added.Marks()), nil
