@@ -15,7 +15,7 @@ var regressions = []string{
 	"max, as built-in steps: list_struct",
 	"part from jsonl, copied to parquet: list_struct",
 	"rank from postgres, copied to rewritten parquet by 0.4: enum",
-	"part from jsonl, copied to rewritten table: list_struct",
+	"rank from postgres, copied to rewritten table: interval",
 	"part from jsonl, split: struct_list",
 	"part from jsonl, after nulls: struct_list",
 	"part from postgres: list_int32",
