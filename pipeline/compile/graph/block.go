@@ -73,7 +73,7 @@ type Block struct {
 	Reopens string
 	// SubscriptWarnings holds the columns of a source whose elements have other numbers in another version.
 	SubscriptWarnings map[string]string
-	inputShapes       map[string]string // caches InputShape, because streams can split and meet many times
+	inputShapes       map[string]string // caches InputShape, because every step asks about all of its columns
 
 	Operation         string            // CDC source: name of the column whose value is insert, update or delete
 	Releases          bool              // followed source: its connector implements connector.Releaser

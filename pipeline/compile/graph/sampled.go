@@ -29,9 +29,6 @@ func (b *Block) SampledShape(column string) string {
 // InputShape is like SampledShape, for a column of all inputs of b. Nested shapes are merged. Otherwise the first input
 // decides, except that a time of day needs all inputs.
 func (b *Block) InputShape(column string) string {
-	if len(b.Inputs) == 1 {
-		return b.Inputs[0].Block.SampledShape(column)
-	}
 	if b.inputShapes == nil {
 		b.inputShapes = map[string]string{}
 	}
@@ -43,6 +40,9 @@ func (b *Block) InputShape(column string) string {
 
 func (b *Block) mergeInputShapes(column string) string {
 	text := b.Inputs[0].Block.SampledShape(column)
+	if len(b.Inputs) == 1 {
+		return text
+	}
 	shape := b.Inputs[0].shapeOf(column, text)
 	if len(shape.Of) == 0 && (text == "" || !shape.Storage().IsClock()) {
 		return text
