@@ -30,9 +30,13 @@ type tableSink struct {
 func newTableSink(p *plan.Plan, b *plan.Block, dir tabledir.Dir) (*tableSink, error) {
 	s := &tableSink{dir: dir, name: b.ManagedTable(), appends: b.Appends, schema: table.SchemaOf(p, b, p.MaskedColumns(b, false))}
 	s.FileSink = files.FileSink{Path: dir.Incoming(s.name), Mode: files.FileModeSink}
-	err := s.planVersion()
+	unlock, err := dir.Lock() // During an append, the version is ahead of the files that the run would read.
+	if err != nil {
+		return nil, err
+	}
+	err = s.planVersion()
 	s.rewrites, s.first = table.Rewrites(p, b), s.current.Version
-	return s, err
+	return s, errs.Join(err, unlock())
 }
 
 func (s *tableSink) planVersion() (err error) {

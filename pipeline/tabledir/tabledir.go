@@ -100,8 +100,11 @@ func (d Dir) Check(name string) error {
 	return err
 }
 
-// Lock excludes the other writers of all tables in the directory, which must exist.
+// Lock excludes the other writers of all tables in the directory, which it creates if necessary.
 func (d Dir) Lock() (unlock func() error, err error) {
+	if err := os.MkdirAll(string(d), 0o755); err != nil {
+		return nil, errs.Wrap("lock tables", err)
+	}
 	f, err := os.Open(string(d))
 	if err != nil {
 		return nil, errs.Wrap("lock tables", err)
