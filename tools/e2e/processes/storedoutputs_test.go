@@ -128,7 +128,9 @@ func TestTasksWriteArtifacts(t *testing.T) {
 	}
 	isBack.Store(true)
 	run := l.awaitPeople(ctx, id)
-	if before, after := stageNamed(stalled, "store binary"), stageNamed(run, "store binary"); before.String() != after.String() {
+	before, after := stageNamed(stalled, "store binary"), stageNamed(run, "store binary")
+	before.Saved = after.GetSaved() // The journal is saved in the background.
+	if before.String() != after.String() {
 		t.Errorf("the first part was stored again: %v, then %v", before, after)
 	}
 }
