@@ -86,6 +86,11 @@ var parsedOnly = map[string]string{
 	"runink stop --drain 1hkz3v0c8q2m4x7a":            "no run has a checkpoint without an agent; see TestStreamOnThreeNodes",
 	"runink stream delete busy-lots --herd analytics": "as above",
 
+	"runink table get orders":                 "no run writes a table without an agent; see TestTablesBetweenPipelines",
+	"runink table history orders":             "as above",
+	"runink table restore orders --version 1": "as above",
+	"runink table drop orders":                "as above",
+
 	"runink ui":                         "runs until interrupted; see TestPagesOfOperatorsInABrowser",
 	"runink ui --listen 127.0.0.1:8080": "as above",
 	"runink login":                      "waits for a browser; see TestLogin",
