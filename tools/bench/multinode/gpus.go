@@ -65,7 +65,7 @@ func GPUsInNamespaces(ctx context.Context, arg string, out io.Writer) (err error
 		return err
 	}
 	note := fmt.Sprintf("%d rows that sleep for 100 ms each, on six stand-in GPUs in three nodes, from submission to commit", g.Rows)
-	result := measure.Result{Name: "speedup", Value: six.Seconds(), Unit: "s", Note: note}
+	result := measure.Result{Name: "gpus/speedup", Value: six.Seconds(), Unit: "s", Note: note}
 	return json.NewEncoder(out).Encode(result.WithPeer("one GPU", one.Seconds(), measure.LowerIsBetter))
 }
 
