@@ -113,11 +113,11 @@ func newScheduleAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add FILE.dsl|FILE.bundle",
 		Short: "Schedule a pipeline according to its @schedule",
-		Long: `Build a pipeline, upload it with its inputs, and schedule it to run at the times in its @schedule. This
+		Long: `Build a pipeline, upload it with its inputs, and schedule it to run as its @schedule says. This
 replaces an earlier version of the pipeline. Another pipeline with the same file name needs its own @name.
 
 Input files are uploaded once, so every run reads them as they are now. Add the pipeline again when they
-change, or read from an external system such as S3 or PostgreSQL.`,
+change, or read from a table or from an external system such as S3 or PostgreSQL.`,
 		Example: "  runink schedule add report.dsl\n  runink schedule add report.dsl --param min_price=2 --herd analytics",
 		Args:    exactArgs(1, "one FILE.dsl or FILE.bundle"),
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {

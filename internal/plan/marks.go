@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Marks holds, by source block, the PII columns of the dataset that the source reads. Only their Name, PII and Mask count.
+// Marks holds, by block, the PII columns of the dataset that a source reads or a sink writes. Only their Name, PII and Mask count.
 type Marks map[string][]Field
 
 // ProgramReadsMarks is the comment in the SBOM of a bundle whose own program always obeys the marks in plan.json.
@@ -14,7 +14,7 @@ type Marks map[string][]Field
 // would keep all Go steps off the workers of release 0.4.
 const ProgramReadsMarks = "The program reads plan.json from its bundle."
 
-// WithMarks returns a plan in which the marked source columns, and all columns that derive from them, are PII. It differs
+// WithMarks returns a plan in which the marked columns, and all columns that derive from them, are PII. It differs
 // from p only in Schemas and Version. If p lacks none of the marks, it returns p.
 //
 // Like a mark in a contract, a mark applies to all blocks that share the schema.

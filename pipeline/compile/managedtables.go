@@ -18,10 +18,12 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// managedTableKeys lists the keys that a block with a table:// URI accepts.
-var managedTableKeys = map[plan.BlockKind][]string{
-	plan.KindSource: {"name", "on_error", "max_rejected", "version"},
-	plan.KindSink:   {"name", "from", "when", "on_error", "mask", "mode"},
+// managedTableKeys returns the keys that a source or sink with a table:// URI accepts.
+func managedTableKeys(kind plan.BlockKind) []string {
+	if kind == plan.KindSource {
+		return []string{"name", "on_error", "max_rejected", "version"}
+	}
+	return []string{"name", "from", "when", "on_error", "mask", "mode"}
 }
 
 // resolveManagedTable parses the URI and the keys of a block that reads or writes a managed table.
@@ -37,7 +39,7 @@ func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError
 	}
 	b.URI, b.Format, s.NeedsV5 = plan.TableScheme+name, parquet.Def.Name, true
 	for _, a := range b.AST.Head.Args {
-		switch keys := managedTableKeys[b.Kind]; {
+		switch keys := managedTableKeys(b.Kind); {
 		case a.Key == "":
 		case !slices.Contains(keys, a.Key):
 			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "the %s of a table has no key %q", b.Kind, a.Key).
@@ -137,16 +139,6 @@ func (x *expansion) managedTableNamed(text string, at int) (uri string, _ error)
 		return "", errReported
 	}
 	return plan.TableScheme + name, nil
-}
-
-// isTableInSchema reports whether A.B is a managed table, although a stream is named A.
-func (x *expansion) isTableInSchema(text, port string) bool {
-	name, err := plan.ParseTableName(text)
-	if err != nil || x.s.Stream != nil || slices.Contains(plan.Ports, port) {
-		return false
-	}
-	_, err = x.s.managedTables.find(x.s.herd, name, 0)
-	return err == nil
 }
 
 // warnOfHiddenTable warns if a name in a query refers to a file or a stream although a managed table has that name.

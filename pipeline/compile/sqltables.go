@@ -57,8 +57,13 @@ func (x *expansion) ownTable(name string, at int) (*logical.Table, error) {
 	if i < 0 {
 		i = slices.IndexFunc(known, func(other string) bool { return strings.EqualFold(other, block) })
 	}
-	if i < 0 || hasPort && x.isTableInSchema(name, port) {
+	if i < 0 {
 		return nil, nil
+	}
+	if hasPort && !slices.Contains(plan.Ports, port) { // The stream may only share its name with the schema of a table.
+		if uri, err := x.managedTableNamed(name, at); uri != "" || err != nil {
+			return nil, err
+		}
 	}
 	x.warnOfHiddenTable(name, at, "stream "+known[i])
 	if name = known[i]; hasPort {

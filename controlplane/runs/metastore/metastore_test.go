@@ -44,7 +44,11 @@ func newStore(t *testing.T) *store {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = s.Close() })
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
 	if err := s.Bootstrap([]barn.Member{{ID: "n1", Addr: string(addr), Voter: true}}); err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +112,7 @@ func (m *machine) unlessRead(t *rapid.T, handler func(*barn.Tx, barn.Meta) error
 
 func (m *machine) drawVersion(t *rapid.T) int {
 	if len(m.versions) == 0 {
-		t.Skip("no table")
+		t.Skip("no table") // Rapid then draws another action; the test goes on.
 	}
 	return rapid.IntRange(m.expired+1, len(m.versions)).Draw(t, "version")
 }

@@ -92,7 +92,11 @@ func (m *Manager) Lead(ctx context.Context) error {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wg.Go(func() { m.wakeOnTableChanges(ctx) })
+	wg.Go(func() {
+		if err := m.wakeOnTableChanges(ctx); ctx.Err() == nil {
+			m.cfg.Log.Warn("failed to watch the tables; their changes now start runs with a delay", "delay", maxSleep, "err", err)
+		}
+	})
 	watched := map[string]chan struct{}{} // runs that schedules are waiting for; each channel is closed when its watch ends
 	for ctx.Err() == nil {
 		sleep, awaitedRuns, err := m.processAll(ctx)
@@ -133,12 +137,12 @@ func (m *Manager) Lead(ctx context.Context) error {
 	return nil
 }
 
-// wakeOnTableChanges returns when ctx is done or Barn is closed.
-func (m *Manager) wakeOnTableChanges(ctx context.Context) {
-	for ctx.Err() == nil {
+// wakeOnTableChanges wakes Lead after each change of a table. It returns when ctx is done or Barn fails.
+func (m *Manager) wakeOnTableChanges(ctx context.Context) error {
+	for {
 		v, err := m.cfg.Barn.View(ctx, barn.Stale)
 		if err != nil {
-			return
+			return err
 		}
 		w, err := m.cfg.Barn.Watch(ctx, metastore.Prefix, v.Cursor())
 		for err == nil {
@@ -146,7 +150,7 @@ func (m *Manager) wakeOnTableChanges(ctx context.Context) {
 			_, _, err = w.Next(ctx)
 		}
 		if !errors.Is(err, barn.ErrCompacted) {
-			return
+			return err
 		}
 	}
 }
