@@ -17,6 +17,7 @@ type part struct {
 	name, typ   string // typ is empty if all values were null
 	children    []*part
 	isLong      bool // some value is a number that a float would change
+	isHuge      bool // some value is an integer that only a float can hold, which language 0.4 keeps as JSON
 	isZoned     bool // some value has a zone, although the first has none
 	hasInfinity bool // some value is the text of an infinite time, which typ ignores
 }
@@ -77,7 +78,10 @@ func (p *part) add(raw []byte, level int) {
 		return
 	}
 	typ := typeOfJSON(raw)
-	p.isLong = p.isLong || typ == "int64" && isLongInteger(raw) || typ == "float64" && isLongFraction(raw)
+	if typ == "json" && isFloat(string(raw)) {
+		typ, p.isHuge = "float64", true
+	}
+	p.isLong = p.isLong || (typ == "int64" || typ == "float64") && isLongNumber(raw)
 	if !p.widen(typ) {
 		return
 	}
@@ -103,21 +107,17 @@ func (p *part) add(raw []byte, level int) {
 	})
 }
 
-func isLongInteger(raw []byte) bool {
-	n, err := text.Int(raw, 64)
-	return err == nil && (n > 1<<53 || n < -1<<53)
-}
-
-func isLongFraction(raw []byte) bool {
+func isLongNumber(raw []byte) bool {
 	const exactDigits = 15
 	return len(raw) > exactDigits && !isFloat(string(raw))
 }
 
-// widenInexact widens the types that would change some of their values. It also lets times be infinite.
+// widenInexact widens the types that would change some of their values. It also lets times be infinite, and floats be written as integers.
 func (p *part) widenInexact() {
 	if p.typ == "float64" && p.isLong {
 		p.widen("json")
 	}
+	p.isHuge = false
 	if p.isZoned {
 		p.widen("time")
 	}
@@ -192,6 +192,7 @@ func (p *part) addText(b []byte) {
 
 func (p *part) merge(o *part) {
 	p.isLong = p.isLong || o.isLong
+	p.isHuge = p.isHuge || o.isHuge
 	p.isZoned = p.isZoned || o.isZoned
 	p.hasInfinity = p.hasInfinity || o.hasInfinity
 	if o.typ != "" && p.widen(o.typ) {
@@ -205,6 +206,9 @@ func (p *part) shape() plan.Shape {
 	if p.hasInfinity {
 		p = new(*p)
 		p.widen("string")
+	}
+	if p.isHuge {
+		p = &part{name: p.name, typ: "json"}
 	}
 	s := plan.Shape{Field: plan.Field{Name: p.name, Type: p.typ}}
 	for _, c := range p.children {

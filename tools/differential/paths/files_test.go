@@ -1,6 +1,7 @@
 package paths
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -131,4 +132,18 @@ def f(rows):
 	const want = `{"v":{"n":2,"u":["00000000-0000-0000-0000-000000000001",null],"m":{"k":"2024-02-29"},"j":{"x":1},"e":"a","l":[{"p":1},{"p":2}]}} {"v":null}`
 	step := `@step("s.py:f", input=[items], output="v.yaml", processes=1, python="` + pyarrow.interpreter(e) + `")`
 	e.expect(lang.NewestVersion(), want, rejected, fileSource("in.jsonl"), step, sqlBlock("q", "SELECT v FROM f"))
+}
+
+// Runink writes a float such as 2^63 without a fraction or an exponent.
+func TestNestedFloatsThatLookLikeIntegers(t *testing.T) {
+	testenv.Needs(t, "DuckDB")
+	e := newEnv(t)
+	for number, want := range map[string]string{
+		"9007199254740994": "DOUBLE", "9223372036854776000": "DOUBLE", "100000000000000000000": "DOUBLE",
+		"9007199254740993": "JSON", "9223372036854775809": "JSON",
+	} {
+		e.must(e.writeFile("in.jsonl", `{"v":[0.5,null],"s":{"a":0.5}}`+"\n"+fmt.Sprintf(`{"v":[%s],"s":{"a":%[1]s}}`, number)))
+		query := sqlBlock("q", "SELECT DISTINCT typeof(v[1]) AS v, typeof(s.a) AS s FROM t")
+		e.expect(lang.NewestVersion(), fmt.Sprintf(`{"v":%q,"s":%[1]q}`, want), "", fileSource("in.jsonl"), query)
+	}
 }
