@@ -173,6 +173,9 @@ func (f failure) followsPostgres() bool {
 	if (f.verdict == wrongType || isRounded) && keepsPlaces && !f.is("cast_.*") && (f.other.status != answered || alike(f.got, f.other)) {
 		return true
 	}
+	if f.is("op_concat") && f.verdict == wrongType && f.got.typ == f.other.typ { // A literal takes the type of the other operand.
+		return alike(f.got, f.other)
+	}
 	if f.verdict != wrongValue || f.is("op_divide|op_order|like|similar_to") { // These must have DuckDB's meaning.
 		return false
 	}
@@ -180,7 +183,7 @@ func (f failure) followsPostgres() bool {
 	// PostgreSQL may lack the name or an inner call. It checks the same code in other cases.
 	isUnchecked := f.other.status != answered && f.is("substring|substr|regex_search|corr|regr_.*|(str|string)_split_regex|regexp_split_to_array")
 	joinsOnlyNulls := f.is("array_to_string") && f.other.status == refused && f.want().isNull() && f.got.String() == `VARCHAR ""`
-	hasNullSeparator := f.is("string_agg|listagg|group_concat") && f.other.status == refused && f.want().isNull() && matches(`, (CAST\()?NULL`, f.query)
+	hasNullSeparator := f.is("string_agg|listagg|group_concat") && f.other.status != answered && slices.Contains(f.want().values, nil) && matches(`, (CAST\()?NULL`, f.query)
 	failsToo := f.is("cast_.*") && strings.HasPrefix(f.query, "SELECT TRY_CAST") && f.other.status == rejected && strings.Contains(f.got.String(), "NULL")
 	keepsDefault := f.is("lag|lead|(list|array)_resize") && f.other.status != answered && withoutWidths(f.got.typ) != withoutWidths(f.meaning.typ) // DuckDB rounds it to the column's type.
 	// DuckDB gives the elements of a written list a common type before it casts them.
@@ -207,16 +210,34 @@ func (f failure) roundsDown() bool {
 		matches(`:\d\d\.\d{9}|make_timestamp_ns\(.*\)\)`, f.query)
 }
 
+var jsonSpellings = strings.NewReplacer("+00:00", "+00", " +", " ", "months", "mon", "month", "mon", "mons", "mon", "days", "day")
+
+// isSameJSON ignores how times, intervals and floats are written.
+func isSameJSON(_ string, x, y *string) bool {
+	if x == nil || y == nil {
+		return x == y
+	}
+	words := func(text string) []string {
+		return tokens(isoTime.ReplaceAllString(jsonSpellings.Replace(text), "$1 "))
+	}
+	return slices.EqualFunc(words(*x), words(*y), func(a, b string) bool {
+		return a == b || (fraction.MatchString(a) || fraction.MatchString(b)) && sameUpToSixDigits(a, b)
+	})
+}
+
 var fraction = regexp.MustCompile(`-?\d+(\.\d+(e[-+]?\d+)?|e[-+]?\d+)`)
 
-func (f failure) concernsJSON() bool {
-	normalize := func(text string) string {
-		text = isoTime.ReplaceAllString(strings.NewReplacer("+00:00", "+00", " +", " ", "months", "mon", "month", "mon", "mons", "mon", "days", "day").Replace(text), "$1 ")
-		return fraction.ReplaceAllStringFunc(strings.Join(tokens(text), " "), func(number string) string {
-			x, _ := strconv.ParseFloat(number, 32) // The pattern matches only numbers.
-			return strconv.FormatFloat(x+0, 'g', 6, 64)
-		})
+func sameUpToSixDigits(a, b string) bool {
+	round := func(text string) string {
+		if x, err := strconv.ParseFloat(text, 64); err == nil {
+			return strconv.FormatFloat(float64(float32(x))+0, 'g', 6, 64)
+		}
+		return text
 	}
+	return round(a) == round(b) || fraction.ReplaceAllStringFunc(a, round) == fraction.ReplaceAllStringFunc(b, round)
+}
+
+func (f failure) concernsJSON() bool {
 	if !matches("(?i)json|->", f.query) {
 		return false
 	}
@@ -224,7 +245,7 @@ func (f failure) concernsJSON() bool {
 	isLabel := f.is("json_valid") && strings.Contains(f.query, "ENUM") // DuckDB makes it a JSON string.
 	isConversion := f.is("cast_(u?int|struct|list|map|binary).*|jsonb_array_length") && !alike(f.meaning, f.other)
 	losesNull := f.verdict == wrongValue && strings.Contains(f.query, "CAST('null' AS JSON)") && matches(`\[(NULL, )?(x\d|CAST\('null')|ROW\(`, f.query)
-	return isTextForDuckDB || isLabel || isConversion || losesNull || f.failsWith(`nested value|(by|comparing) JSON|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.differsOnlyIn(normalize)
+	return isTextForDuckDB || isLabel || isConversion || losesNull || f.failsWith(`nested value|(by|comparing) JSON|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.verdict == wrongValue && same(f.got, f.want(), isSameJSON)
 }
 
 var isoTime = regexp.MustCompile(`(-\d\d)T`)
@@ -232,8 +253,10 @@ var isoTime = regexp.MustCompile(`(-\d\d)T`)
 // isLiteralNumber reports whether a string literal is a number of another type than the other operand's.
 func (f failure) isLiteralNumber() bool {
 	hasNumber := slices.Contains(f.types, "number_text") || slices.Contains(f.types, "date_text") && strings.HasPrefix(f.got.typ, "DOUBLE") // such as '-Infinity'
+	asDouble := f.got
+	asDouble.typ = "DOUBLE"
 	return f.is("op_.*|coalesce|ifnull|nullif|greatest|least|if|deep_nesting") && hasNumber && f.got.status == answered &&
-		(f.other.status != answered || f.verdict == wrongType && matches(`'(nan|inf|1e2)'`, f.query))
+		(f.other.status != answered || (f.verdict == wrongType || alike(asDouble, f.want())) && matches(`'(nan|inf|1e2)'`, f.query))
 }
 
 func (f failure) changesDepth() bool {
