@@ -203,7 +203,7 @@ func (a *Agent) start(t *attempt, assignment *apiv1.SliceAssignment, phase strin
 		return err
 	}
 	t.herd, t.gpus = assignment.Herd, assignment.Gpus
-	if workload.SharesTasks(assignment) {
+	if workload.SharesTasks(assignment) && assignment.HoldsParts {
 		t.streamable = assignment.Outputs
 	}
 	t.fence = fencePolicy(assignment)

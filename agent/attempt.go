@@ -339,7 +339,7 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, onMessage func(*
 		stop()
 		conn.Close()
 	}()
-	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID, Transfers: true}}); err != nil && !workload.IsSocketClosed(err) {
+	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID, Transfers: true, StoresParts: len(t.streamable) > 0}}); err != nil && !workload.IsSocketClosed(err) {
 		return err
 	}
 	serveCtx, cancel := context.WithCancel(ctx)
@@ -519,7 +519,7 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 	}
 	if s.Exit.Reason == workload.ExitSuccess {
 		for _, p := range t.rec.Done.Parts {
-			s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes})
+			s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes, Held: p.Held})
 		}
 	}
 	return s

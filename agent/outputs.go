@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,6 +36,10 @@ func (t *attempt) storeOutputs(ctx context.Context, assignment *apiv1.SliceAssig
 		expected[b] = i
 	}
 	for _, p := range done.Parts {
+		if p.Held && slices.Contains(t.streamable, p.Block) { // The control plane checks it.
+			delete(expected, p.Block)
+			continue
+		}
 		output, ok := expected[p.Block]
 		if !ok {
 			return errs.E(errs.Corrupt, "store outputs", "the slice reported a part for %q, which is not one of its outputs", p.Block)
@@ -83,9 +88,6 @@ func (t *attempt) removeStaging(assignment *apiv1.SliceAssignment) {
 }
 
 func (t *attempt) upload(ctx context.Context, herd string, output int, p slicechan.Part) error {
-	if streamed, err := t.hasStreamed(output, p); streamed || err != nil {
-		return err
-	}
 	f, err := t.openStaged(output, p.Block)
 	if err != nil {
 		return err

@@ -3,15 +3,13 @@ package agent
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/runink/runink/agent/statedisk"
-	"github.com/runink/runink/agent/workload"
+	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slicechan"
@@ -20,20 +18,27 @@ import (
 // storePart stores a part of a running slice, without writing it to disk.
 //
 // A slice must not obtain a blob by naming its digest. The agent therefore verifies the whole content even if the store
-// has it, and then writes a receipt, which replaces the check of the staging file.
+// has it, and then asks the control plane to hold the part for the run.
 func (s *sliceTransfers) storePart(ctx context.Context, id uint64, p slicechan.Part) error {
-	output := slices.Index(s.streamable, p.Block)
-	if output < 0 || p.Bytes < 0 {
+	if !slices.Contains(s.streamable, p.Block) || p.Bytes < 0 {
 		return errs.E(errs.Invalid, "store output", "the slice may not stream %d bytes for %.100q", p.Bytes, p.Block)
 	}
 	u := &partUpload{attempt: s.attempt, herd: s.herd, part: p}
-	err := u.retry(ctx, func(ctx context.Context) error {
-		return s.withPipe(ctx, id, readEnd, func(pipe *os.File) error { return u.stream(ctx, pipe) })
+	return u.retry(ctx, func(ctx context.Context) error {
+		if err := s.withPipe(ctx, id, readEnd, func(pipe *os.File) error { return u.stream(ctx, pipe) }); err != nil {
+			return err
+		}
+		return u.hold(ctx)
 	})
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(s.receiptPath(output), []byte(receiptOf(p)), 0o600)
+}
+
+func (u *partUpload) hold(ctx context.Context) error {
+	run, slice, epoch := u.Key()
+	_, err := apiv1.NewAgentServiceClient(u.a.cfg.API).HoldPart(ctx, &apiv1.HoldPartRequest{
+		Key:  &apiv1.SliceKey{Run: run, Slice: slice, Epoch: epoch},
+		Part: &apiv1.OutputPart{Block: u.part.Block, Digest: u.part.Digest},
+	})
+	return err
 }
 
 func (u *partUpload) stream(ctx context.Context, r io.Reader) error {
@@ -65,16 +70,4 @@ func (f *forwardReader) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := io.ReadFull(f.r, p)
 	f.offset = offset + int64(n)
 	return n, err
-}
-
-func (t *attempt) receiptPath(output int) string {
-	return workload.StagingPath(t.dir, output) + ".stored"
-}
-
-func receiptOf(p slicechan.Part) string { return fmt.Sprintln(p.Digest, p.Bytes) }
-
-// hasStreamed reports whether this or an earlier agent has stored the part with storePart.
-func (t *attempt) hasStreamed(output int, p slicechan.Part) (bool, error) {
-	receipt, err := os.ReadFile(t.receiptPath(output))
-	return string(receipt) == receiptOf(p), statedisk.IgnoreNotExist(err)
 }

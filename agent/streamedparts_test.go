@@ -1,12 +1,15 @@
 package agent
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"syscall"
 	"testing"
 
 	"google.golang.org/grpc"
 
+	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -38,6 +41,20 @@ func offerPart(t *testing.T, att *attempt, p slicechan.Part, content string) *sl
 	}
 }
 
+// holdingStore records the digests that the agent asks it to hold.
+type holdingStore struct {
+	grpc.ClientConnInterface
+	held []string
+}
+
+func (s *holdingStore) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	if hold, ok := req.(*apiv1.HoldPartRequest); ok {
+		s.held = append(s.held, hold.Part.Digest)
+		return nil
+	}
+	return s.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
+}
+
 func TestStreamedPartCountsOnlyWithItsContent(t *testing.T) {
 	const rows = "rows and rows"
 	a := testAgent(t, fakeKeeper{}.listen(t), fakeNetwork{})
@@ -54,20 +71,16 @@ func TestStreamedPartCountsOnlyWithItsContent(t *testing.T) {
 		{"cut short", "out", "rows", &corruptStore{}, false},
 		{"not an output", "other", rows, &corruptStore{}, false},
 	} {
-		a.cfg.API = c.store
+		store := &holdingStore{ClientConnInterface: c.store}
+		a.cfg.API = store
 		att := a.newAttempt("r/s@1", t.TempDir())
 		att.herd, att.streamable = "h", []string{"out"}
 		part := slicechan.Part{Block: c.block, Bytes: int64(len(rows)), Digest: digestOf([]byte(rows))}
 		if answer := offerPart(t, att, part, c.content); (answer.Fail == nil) != c.wantStored {
 			t.Errorf("%s: the upload ended with %+v", c.name, answer.Fail)
 		}
-		next := a.newAttempt(att.id, att.dir) // as after a restart of the agent
-		if err := next.upload(t.Context(), "h", 0, part); (err == nil) != c.wantStored {
-			t.Errorf("%s: reporting the part ended with %v", c.name, err)
-		}
-		part.Digest = digestOf(nil)
-		if next.upload(t.Context(), "h", 0, part) == nil {
-			t.Errorf("%s: a part that was not streamed is accepted", c.name)
+		if slices.Contains(store.held, part.Digest) != c.wantStored {
+			t.Errorf("%s: the control plane holds %q", c.name, store.held)
 		}
 	}
 }

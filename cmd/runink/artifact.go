@@ -94,6 +94,10 @@ where the text came from. --spreadsheet prefixes such cells with an apostrophe; 
 				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s; its %d rows are in %s", args[0], out.Rows, out.Uri).
 					WithHint("read them from there, for example with `runink show`")
 			}
+			if strings.HasPrefix(out.Uri, plan.TableScheme) && len(out.Parts) > 1 {
+				return errs.E(errs.Invalid, "get artifact", "%s consists of %d Parquet files", args[0], len(out.Parts)).
+					WithHint(`read the table with: runink sql "FROM read('%s')" --herd %s --out FILE`, out.Uri, r.Herd)
+			}
 			if spreadsheet && (decrypt || strings.Contains(out.Uri, "{")) {
 				return errs.E(errs.Invalid, c.CommandPath(), "%s is not a single CSV file", args[0]).WithField("--spreadsheet").WithHint("omit --spreadsheet and import the cells as text")
 			}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
@@ -78,6 +80,16 @@ func (c *committer) handleState(ctx context.Context, run string, data []byte) {
 			}
 		}
 	})
+}
+
+// HoldPart records a part that a node has uploaded for a running slice.
+func (m *Manager) HoldPart(ctx context.Context, node string, req *apiv1.HoldPartRequest) error {
+	key, part := req.GetKey(), req.GetPart()
+	if err := artifacts.CheckDigest("hold part", part.GetDigest()); err != nil {
+		return err
+	}
+	hold := lifecycle.PartHold{Node: node, Run: key.GetRun(), Slice: key.GetSlice(), Epoch: key.GetEpoch(), Block: part.GetBlock(), Digest: part.GetDigest()}
+	return m.propose(ctx, "node:"+node, lifecycle.CmdHoldPart, "", false, hold, nil)
 }
 
 // commit proposes CmdCommit for a run, after ensuring that every part in the manifest is stored on a majority of the

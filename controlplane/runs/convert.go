@@ -84,7 +84,7 @@ func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 		r.Counts[b] = n
 	}
 	for _, p := range s.Parts {
-		r.Parts = append(r.Parts, model.Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes})
+		r.Parts = append(r.Parts, model.Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes, Held: p.Held})
 	}
 	return r
 }

@@ -76,6 +76,7 @@ const (
 	Checksums       Feature = 5 // each value in Barn's tables has one, and replicas compare hashes
 	ClusterNotices  Feature = 5 // notifications about the problems that health checks find
 	DuplicateNodes  Feature = 5 // Barn remembers machines that have a copy of a node's key
+	HeldParts       Feature = 5 // any process of a batch run can store a part of its outputs
 	KeyRenewal      Feature = 5 // API keys can be renewed, and a netboot key needs no expiry time
 	ManagedTables   Feature = 5 // the cluster stores tables, and their commits start runs
 	MemoryRetries   Feature = 5 // a batch run that has exhausted its memory is retried with more

@@ -74,6 +74,8 @@ type Hello struct {
 	Agent string `json:"agent"` // random ID of the agent process, for logs
 	// Transfers is true if the agent answers a TransferRequest, which release 0.4 does not.
 	Transfers bool `json:"transfers,omitempty"`
+	// StoresParts is true if such a request may have a Part.
+	StoresParts bool `json:"stores_parts,omitempty"`
 }
 
 // Stop asks the slice to exit before it is killed.
@@ -224,6 +226,8 @@ type Part struct {
 	Digest string `json:"digest"` // "sha256:…" of the bytes written
 	// StagedBytes is the size of the files that the part lists, if it is the manifest of a staged sink.
 	StagedBytes int64 `json:"staged_bytes,omitempty"`
+	// Held is true if a TransferRequest of any of the run's processes has stored the part. An output can have several of these.
+	Held bool `json:"held,omitempty"`
 }
 
 // Done is the slice's final message on success.

@@ -139,8 +139,8 @@ type Task struct {
 	// partitions of its ChannelRecords.
 	Ordinal, Buckets int        `json:",omitempty"`
 	Chunk            *ChunkPlan `json:",omitempty"`
-	// Epoch makes the TaskStore of each attempt of a slice another task. A node accepts only the parts that the same
-	// attempt has given it, so the result is useless to a later one.
+	// Epoch makes a TaskStore that writes ChannelPart another task in each attempt of a slice, because only the
+	// slice's own process can pass that on.
 	Epoch uint64 `json:",omitempty"`
 
 	// The remaining fields apply to a TaskRun. Stage is an index in Division.Stages.

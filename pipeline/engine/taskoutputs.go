@@ -14,34 +14,35 @@ type Manifest struct {
 }
 
 // WriteOutputs writes the parts of a slice that has run as tasks. manifests has an entry for each staged sink, and
-// joined for each output that has had a TaskStore, both by block. open returns the ChannelPart of such an output, and
-// the ChannelOutput of any other, in the order of the stages and tasks.
-func WriteOutputs(ctx context.Context, job Job, open func(Channel) *shuffle.Reader, manifests map[int]Manifest, joined map[int]files.Part) (parts []files.Part, _ error) {
+// joined has the results of the TaskStores of each output, both by block. open returns the ChannelPart of such an output,
+// and the ChannelOutput of any other, in the order of the stages and tasks.
+func WriteOutputs(ctx context.Context, job Job, open func(Channel) *shuffle.Reader, manifests map[int]Manifest, joined map[int][]files.Part) (parts []files.Part, _ error) {
 	r, _, err := prepare(job, nil)
 	if err != nil {
 		return nil, err
 	}
 	for _, b := range r.g.blocks {
-		part, isJoined := joined[b.Number]
-		switch {
-		case isJoined:
-			err = r.copyPart(b, open(ChannelPart.Of(b.Number)))
-		case b.IsStaged():
-			part, err = r.writeManifest(b, manifests[b.Number])
-		case b.Kind.Output():
-			part, err = r.writeRecords(ctx, b, open(ChannelOutput.Of(b.Number)))
-		default:
+		if !b.Kind.Output() {
 			continue
+		}
+		written := make([]files.Part, 1)
+		switch {
+		case joined[b.Number] != nil:
+			written, err = joined[b.Number], r.copyPart(b, open(ChannelPart.Of(b.Number)))
+		case b.IsStaged():
+			written[0], err = r.writeManifest(b, manifests[b.Number])
+		default:
+			written[0], err = r.writeRecords(ctx, b, open(ChannelOutput.Of(b.Number)))
 		}
 		if err != nil {
 			return nil, r.blockError(b, err)
 		}
-		parts = append(parts, part)
+		parts = append(parts, written...)
 	}
 	return parts, nil
 }
 
-// copyPart leaves the output empty if Job.Parts has taken the part.
+// copyPart leaves the output empty if Job.Parts has taken the parts.
 func (r *Run) copyPart(b *block, from *shuffle.Reader) error {
 	w := r.job.Outputs[b.Name]
 	if w == nil {

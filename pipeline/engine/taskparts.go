@@ -8,8 +8,8 @@ import (
 	"github.com/runink/runink/pipeline/engine/shuffle"
 )
 
-// An output that is not staged has one part in each slice, whose records the tasks write to ChannelOutput. If they are
-// many, further tasks encode them as fragments, and a TaskStore concatenates those.
+// Tasks write the records of an output that is not staged to ChannelOutput. If they are many, further tasks encode them
+// as fragments, and each TaskStore concatenates a range of those into a part.
 
 // StoredOutputInfo describes an output of a slice that is not staged.
 type StoredOutputInfo struct {
@@ -17,6 +17,8 @@ type StoredOutputInfo struct {
 	// IsPlain is true if the records need no further encoding, and HasSegments if several tasks can encode one file.
 	IsPlain, HasSegments bool
 	HasManyFiles         bool
+	// HasManyParts is true if readers accept a sequence of parts, each of which is a complete file.
+	HasManyParts bool
 }
 
 // StoredOutputs returns the outputs of the slice that are not staged.
@@ -29,7 +31,10 @@ func (d *Division) StoredOutputs() (outputs []StoredOutputInfo, _ error) {
 		if err != nil {
 			return nil, d.run.blockError(b, err)
 		}
-		outputs = append(outputs, StoredOutputInfo{stepInfo(b), out.IsPlain(), out.HasSegments(), len(b.Files) > 0})
+		outputs = append(outputs, StoredOutputInfo{
+			StepInfo: stepInfo(b), IsPlain: out.IsPlain(), HasSegments: out.HasSegments(), HasManyFiles: len(b.Files) > 0,
+			HasManyParts: !b.NeedsSingleWriter() || b.ManagedTable() != "",
+		})
 	}
 	return outputs, nil
 }
@@ -92,10 +97,12 @@ func (t *taskRun) encodeFragments(w files.FragmentWriter) error {
 	return w.End()
 }
 
-// storePart passes the part to Job.Parts if it can, and otherwise writes ChannelPart.
+// StoresParts reports whether a TaskStore passes its part to Job.Parts.
+func (j *Job) StoresParts() bool { return j.Parts != nil && j.Parts.Accepts() }
+
+// storePart passes the part to Job.Parts. A task with an Epoch writes ChannelPart if that is not possible.
 func (t *taskRun) storePart(ctx context.Context, b *block, out *files.Output) (files.Part, error) {
-	store := t.job.Parts
-	if store == nil || !store.Accepts() {
+	if t.Epoch != 0 && !t.job.StoresParts() {
 		w := files.NewBlockWriter(t.byteSink(ChannelPart.Of(b.Number)))
 		t.flushes = append(t.flushes, w.Flush)
 		return out.Join(w, t.job.NoDigests, t.readBytes)
@@ -105,7 +112,8 @@ func (t *taskRun) storePart(ctx context.Context, b *block, out *files.Output) (f
 	if err != nil {
 		return part, err
 	}
-	return part, store.Store(ctx, part, func(w io.Writer) error {
+	part.IsHeld = true
+	return part, t.job.Parts.Store(ctx, part, func(w io.Writer) error {
 		_, err := out.Join(w, true, t.readBytes)
 		return err
 	})

@@ -486,7 +486,7 @@ func (s *slice) finish(o *engine.Outcome, times *slicechan.Times) (*slicechan.Do
 	}
 	d := &slicechan.Done{Counts: wireCounts(o.Counts, o.Usage), Times: times}
 	for _, p := range o.Parts {
-		d.Parts = append(d.Parts, slicechan.Part{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes})
+		d.Parts = append(d.Parts, slicechan.Part{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes, Held: p.IsHeld})
 	}
 	return d, nil
 }

@@ -70,7 +70,7 @@ func (d received) discard() {
 func (l *transferLink) Accepts() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.hello != nil && l.hello.Transfers
+	return l.hello != nil && l.hello.StoresParts
 }
 
 // Store implements files.PartStore.

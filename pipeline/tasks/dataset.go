@@ -63,3 +63,22 @@ func (c *Coordinator) group(d dataset) (groups []dataset) {
 	}
 	return groups
 }
+
+// split divides a dataset into consecutive ranges. Each has at least the given size, unless it is the only one.
+func (c *Coordinator) split(d dataset, minBytes int64) []dataset {
+	ranges, size, rest := []dataset{nil}, int64(0), c.sizeOf(d).Bytes
+	for _, p := range d {
+		for i := p.From; i < p.To; i++ {
+			more := c.stages[p.Stage].tasks[i].result.Sizes[p.Channel].Bytes
+			size, rest = size+more, rest-more
+			if size >= minBytes && rest >= minBytes {
+				ranges[len(ranges)-1] = append(ranges[len(ranges)-1], Part{Stage: p.Stage, Channel: p.Channel, From: p.From, To: i + 1})
+				ranges, size, p.From = append(ranges, nil), 0, i+1
+			}
+		}
+		if p.From < p.To {
+			ranges[len(ranges)-1] = append(ranges[len(ranges)-1], p)
+		}
+	}
+	return ranges
+}

@@ -116,6 +116,9 @@ func (c *Coordinator) dispatchAll() {
 const maxMemberFailures = 3
 
 func (c *Coordinator) accepts(m *member, s *stage) bool {
+	if s.storesParts && !m.Description.StoresParts {
+		return false
+	}
 	return !m.gone && !s.isExpired && m.slice == s.slice && (m.isHome() || !s.pinned() && m.failures < maxMemberFailures)
 }
 

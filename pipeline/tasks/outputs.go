@@ -14,7 +14,7 @@ import (
 )
 
 // encodeOutputs runs the stages that the outputs need. Those of one output can repeat tasks that have produced the
-// records of another. Storing comes last, because a part belongs to one epoch, so a successor adopts nothing from there on.
+// records of another. Storing comes last, so that few parts are stored in vain.
 func (c *Coordinator) encodeOutputs() error {
 	for {
 		if err := c.writeStagedSinks(); err != nil {
@@ -69,7 +69,7 @@ func (c *Coordinator) writeOutputsOf(ctx context.Context, sl *planSlice) (own []
 
 func (c *Coordinator) outputsOf(sl *planSlice) *Outputs {
 	outputs := &Outputs{
-		Files: map[engine.Channel][]shuffle.ID{}, Manifests: map[int]engine.Manifest{}, Joined: map[int]files.Part{},
+		Files: map[engine.Channel][]shuffle.ID{}, Manifests: map[int]engine.Manifest{}, Joined: map[int][]files.Part{},
 		SourceBytes: sl.division.SourceBytes,
 	}
 	for _, sink := range c.sinks {
@@ -83,9 +83,7 @@ func (c *Coordinator) outputsOf(sl *planSlice) *Outputs {
 		}
 		content := c.recordsOf(out)
 		if out.store != nil {
-			part := *out.store.tasks[0].result.Sinks[out.Block].Part
-			part.Rows = c.sizeOf(content).Rows
-			outputs.Joined[out.Block] = part
+			outputs.Joined[out.Block] = c.partsOf(out)
 			content = out.store.all(engine.ChannelPart.Of(out.Block))
 		}
 		for id, file := range c.filesOf(content) {

@@ -64,6 +64,8 @@ type Description struct {
 	Memory int64  // as in engine.Job
 	// Diskless is true if its shuffle files count against its memory.
 	Diskless bool `json:",omitempty"`
+	// StoresParts is the result of engine.Job.StoresParts.
+	StoresParts bool `json:",omitempty"`
 	// Protocol is 0 in release 0.4, which would ignore the newer fields of a Request.
 	Protocol int `json:",omitempty"`
 }
@@ -75,7 +77,7 @@ const protocol = 1
 type Outputs struct {
 	Files       map[engine.Channel][]shuffle.ID
 	Manifests   map[int]engine.Manifest `json:",omitempty"` // of the staged sinks, by block
-	Joined      map[int]files.Part      `json:",omitempty"` // the results of engine.TaskStore, by block
+	Joined      map[int][]files.Part    `json:",omitempty"` // the results of engine.TaskStore, by block
 	SourceBytes map[string]int64
 }
 

@@ -25,6 +25,8 @@ type stage struct {
 	writes []engine.Channel
 	// exclusive means that each task uses all slots of a worker.
 	exclusive bool
+	// storesParts means that its tasks need Description.StoresParts.
+	storesParts bool
 	// volatile means that two attempts of a task may write different outputs.
 	volatile bool
 	pace     *pace // nil unless the stage creates its tasks while it runs

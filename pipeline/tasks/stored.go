@@ -4,24 +4,28 @@ import (
 	"math"
 	"sync/atomic"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/files"
 )
 
 // storedOutput is a sink or dlq whose part holds its rows, and goes to the artifact store.
 //
 // The coordinator collects the records of a small output while the tasks end, so it needs no further stage. Those of a
-// large output stay where they are. Tasks encode them, and the slice's home streams the results to the store.
+// large output stay where they are. Tasks encode them, and further tasks each stream a range of the results to the
+// store, as a part.
 //
 // Unlike those of a stagedSink, these stages read all outputs of the earlier tasks, even the empty ones. They therefore
 // stay valid if a repeated task produces other rows.
 //
-// One blob for each task was rejected. Clients, masks and publishers, also those of earlier releases, expect a part to
-// be a complete file, and two Parquet files or archives cannot be concatenated.
+// Clients, masks and publishers, also those of earlier releases, expect each part to be a complete file, and concatenate
+// them. A single Parquet file or an archive therefore has only one part, which the slice's home stores.
 type storedOutput struct {
 	engine.StoredOutputInfo
 	slice   *planSlice
-	encoded *Input // what the engine.TaskStore reads; nil until it exists
-	store   *stage // has the engine.TaskStore; nil until that is planned
+	encoded *Input // what the tasks of store read; nil until it exists
+	encode  *stage // has written encoded; nil if the output IsPlain
+	store   *stage // has the engine.TaskStores; nil until they are planned
 	// offered is the size of the records that other processes have produced, including those of lost attempts.
 	offered atomic.Int64
 }
@@ -104,16 +108,55 @@ func (c *Coordinator) encodeOutput(out *storedOutput) error {
 		return err
 	}
 	fragments := engine.ChannelFragments.Of(out.Block)
+	out.encode = encode
 	out.encoded = &Input{Channel: fragments, Parts: encode.all(fragments)}
 	return nil
 }
 
 func (c *Coordinator) storeOutput(out *storedOutput) error {
 	c.slice = out.slice
-	store := out.task(engine.TaskStore, *out.encoded)
-	store.Epoch = out.slice.home.Epoch
-	out.store = &stage{name: "store " + out.Name, tasks: []task{store}}
+	home := out.slice.home
+	out.store = &stage{name: "store " + out.Name, storesParts: home.Description.StoresParts}
+	ranges := []dataset{out.encoded.Parts}
+	if out.HasManyParts && out.store.storesParts {
+		// Readers of earlier releases have never had more parts than a step can have copies.
+		ranges = c.split(out.encoded.Parts, max(c.cfg.TaskBytes, c.sizeOf(out.encoded.Parts).Bytes/plan.MaxCopies+1))
+	}
+	for _, r := range ranges {
+		t := out.task(engine.TaskStore, Input{Channel: out.encoded.Channel, Parts: r})
+		if !out.store.storesParts {
+			t.Epoch = home.Epoch
+		}
+		out.store.tasks = append(out.store.tasks, t)
+	}
 	return c.await(out.store)
+}
+
+// partsOf returns the results of an output's store stage.
+func (c *Coordinator) partsOf(out *storedOutput) (parts []files.Part) {
+	for i := range out.store.tasks {
+		t := &out.store.tasks[i]
+		part := *t.result.Sinks[out.Block].Part
+		part.Rows = c.sizeOf(out.recordsBehind(t.inputs[0].Parts, c.recordsOf(out))).Rows
+		parts = append(parts, part)
+	}
+	return parts
+}
+
+// recordsBehind returns the share of all records from which a range of storedOutput.encoded was made.
+func (out *storedOutput) recordsBehind(encoded, all dataset) (records dataset) {
+	switch {
+	case len(out.store.tasks) == 1: // The records may have been shuffled.
+		return all
+	case out.encode == nil:
+		return encoded
+	}
+	for _, p := range encoded {
+		for i := p.From; i < p.To; i++ {
+			records = append(records, out.encode.tasks[i].inputs[0].Parts...)
+		}
+	}
+	return records
 }
 
 func (out *storedOutput) task(kind engine.TaskKind, in Input) task {

@@ -45,6 +45,27 @@ func (s *partStore) Store(_ context.Context, p files.Part, write func(io.Writer)
 	return nil
 }
 
+// download concatenates the held parts of each output, as a client does. It checks the row counts of plain files.
+func (s *partStore) download(parts []files.Part, to map[string]io.Writer) (whole []files.Part, _ error) {
+	for _, p := range parts {
+		stored, _ := s.byDigest.Load(p.Digest)
+		content, _ := stored.([]byte)
+		if p.Header > 0 && p.IsHeld && int64(bytes.Count(content[p.Header:], []byte("\n"))) != p.Rows {
+			return nil, fmt.Errorf("a part of %s does not have %d rows", p.Block, p.Rows)
+		}
+		if last := len(whole) - 1; last >= 0 && whole[last].Block == p.Block {
+			content = content[p.Header:]
+			whole[last].Rows += p.Rows
+		} else {
+			whole = append(whole, p)
+		}
+		if _, err := to[p.Block].Write(content); err != nil {
+			return nil, err
+		}
+	}
+	return whole, nil
+}
+
 // runStreamed runs a plan with a partStore. It kills all workers when the digest of the first part is known.
 func runStreamed(t *testing.T, p *plan.Plan, dir string, program engine.Program, c *taskstest.Cluster) *local.Result {
 	t.Helper()
@@ -58,10 +79,8 @@ func runStreamed(t *testing.T, p *plan.Plan, dir string, program engine.Program,
 	runSlice := func(ctx context.Context, job engine.Job) (*engine.Outcome, error) {
 		job.Parts = store
 		outcome, err := c.RunSlice(ctx, job)
-		for i := 0; err == nil && i < len(outcome.Parts); i++ {
-			if content, ok := store.byDigest.Load(outcome.Parts[i].Digest); ok {
-				_, err = job.Outputs[outcome.Parts[i].Block].Write(content.([]byte))
-			}
+		if err == nil {
+			outcome.Parts, err = store.download(outcome.Parts, job.Outputs)
 		}
 		return outcome, err
 	}
@@ -86,18 +105,19 @@ func TestStoredOutputs(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	dir := writeData(t)
 	for seed, tt := range []struct {
-		name     string
-		encoders int // 2 stands for more
+		name            string
+		encoders, parts int // 2 stands for more
 	}{
-		{"all.csv", 0},
-		{"all.csv.gz", 2},
-		{"all.jsonl.zst", 2},
-		{"all.parquet", 2},
-		{"all.json", 1},
-		{"all.avro", 1},
-		{"{skewed}.parquet", 2},
-		{"{skewed}.csv.gz", 2},
-		{"{skewed}.arrow", 2},
+		{"all.csv", 0, 2},
+		{"all.jsonl", 0, 2},
+		{"all.csv.gz", 2, 1},
+		{"all.jsonl.zst", 2, 1},
+		{"all.parquet", 2, 1},
+		{"all.json", 1, 1},
+		{"all.avro", 1, 1},
+		{"{skewed}.parquet", 2, 1},
+		{"{skewed}.csv.gz", 2, 1},
+		{"{skewed}.arrow", 2, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			placement := []string{"", small}[seed%2] // gives the sink another slice than the source
@@ -116,8 +136,8 @@ func TestStoredOutputs(t *testing.T) {
 			if rowsOf(t, dir, got) != rowsOf(t, dir, want) || res.Outputs[0].Rows != 12_000 {
 				t.Errorf("the %d rows differ from those of an undivided run", res.Outputs[0].Rows)
 			}
-			if min(tasksOfStage(c, "encode out"), 2) != tt.encoders || tasksOfStage(c, "store out") != 1 {
-				t.Errorf("want %d encoders and a task that stores: %+v", tt.encoders, c.Report.Stages)
+			if min(tasksOfStage(c, "encode out"), 2) != tt.encoders || min(tasksOfStage(c, "store out"), 2) != tt.parts {
+				t.Errorf("want %d encoders and %d parts: %+v", tt.encoders, tt.parts, c.Report.Stages)
 			}
 		})
 	}
@@ -146,11 +166,6 @@ func TestStoredOutputsAfterNondeterministicStep(t *testing.T) {
 		}
 		if counts := slices.Compact(slices.Sorted(maps.Values(rows))); len(rows) != 1+12_000 || !slices.Equal(counts, []int{len(sinks)}) {
 			t.Fatalf("seed %d: the sinks have %d distinct lines, which occur %v times", seed, len(rows), counts)
-		}
-		for _, s := range c.Report.Stages[len(c.Report.Stages)-len(sinks):] {
-			if !strings.HasPrefix(s.Name, "store ") {
-				t.Errorf("seed %d: a successor could not adopt %q, because it follows a stage that stores", seed, s.Name)
-			}
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (w *Worker) Close() error {
 // Describe implements Client.
 func (w *Worker) Describe(context.Context) (Description, error) {
 	job := &w.cfg.Job
-	d := Description{Slice: job.Slice, Slots: job.Workers, Memory: job.Memory, Diskless: job.Scratch == nil, Protocol: protocol}
+	d := Description{Slice: job.Slice, Slots: job.Workers, Memory: job.Memory, Diskless: job.Scratch == nil, StoresParts: job.StoresParts(), Protocol: protocol}
 	if i := slices.IndexFunc(job.Plan.Slices, func(sl plan.Slice) bool { return sl.Name == job.Slice }); i >= 0 {
 		d.Slots = min(d.Slots, cmp.Or(job.Plan.PoolOf(&job.Plan.Slices[i]).Slots, d.Slots))
 	}

@@ -1692,6 +1692,7 @@ type OutputPart struct {
 	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`                                // size of the part
 	Digest        string                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`                               // content digest, which also identifies the blob
 	StagedBytes   int64                  `protobuf:"varint,5,opt,name=staged_bytes,json=stagedBytes,proto3" json:"staged_bytes,omitempty"` // if the part is the manifest of an external output, the size of the files that it lists
+	Held          bool                   `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`                                  // in a slice's status: the node has not seen the content, so the part counts only after a HoldPart
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1761,6 +1762,101 @@ func (x *OutputPart) GetStagedBytes() int64 {
 	return 0
 }
 
+func (x *OutputPart) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+type HoldPartRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           *SliceKey              `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Part          *OutputPart            `protobuf:"bytes,2,opt,name=part,proto3" json:"part,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldPartRequest) Reset() {
+	*x = HoldPartRequest{}
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldPartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldPartRequest) ProtoMessage() {}
+
+func (x *HoldPartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldPartRequest.ProtoReflect.Descriptor instead.
+func (*HoldPartRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *HoldPartRequest) GetKey() *SliceKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *HoldPartRequest) GetPart() *OutputPart {
+	if x != nil {
+		return x.Part
+	}
+	return nil
+}
+
+type HoldPartResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldPartResponse) Reset() {
+	*x = HoldPartResponse{}
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldPartResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldPartResponse) ProtoMessage() {}
+
+func (x *HoldPartResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldPartResponse.ProtoReflect.Descriptor instead.
+func (*HoldPartResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
+}
+
 type ControllerMessage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:
@@ -1778,7 +1874,7 @@ type ControllerMessage struct {
 
 func (x *ControllerMessage) Reset() {
 	*x = ControllerMessage{}
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1790,7 +1886,7 @@ func (x *ControllerMessage) String() string {
 func (*ControllerMessage) ProtoMessage() {}
 
 func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1803,7 +1899,7 @@ func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControllerMessage.ProtoReflect.Descriptor instead.
 func (*ControllerMessage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ControllerMessage) GetMessage() isControllerMessage_Message {
@@ -1924,7 +2020,7 @@ type ReplaceProgram struct {
 
 func (x *ReplaceProgram) Reset() {
 	*x = ReplaceProgram{}
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1936,7 +2032,7 @@ func (x *ReplaceProgram) String() string {
 func (*ReplaceProgram) ProtoMessage() {}
 
 func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1949,7 +2045,7 @@ func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceProgram.ProtoReflect.Descriptor instead.
 func (*ReplaceProgram) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReplaceProgram) GetId() string {
@@ -1994,7 +2090,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2102,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2115,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Welcome) GetLeaseMs() int64 {
@@ -2070,7 +2166,7 @@ type HeartbeatAck struct {
 
 func (x *HeartbeatAck) Reset() {
 	*x = HeartbeatAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2178,7 @@ func (x *HeartbeatAck) String() string {
 func (*HeartbeatAck) ProtoMessage() {}
 
 func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2191,7 @@ func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAck.ProtoReflect.Descriptor instead.
 func (*HeartbeatAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *HeartbeatAck) GetSeq() uint64 {
@@ -2149,7 +2245,7 @@ type StatusAck struct {
 
 func (x *StatusAck) Reset() {
 	*x = StatusAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2257,7 @@ func (x *StatusAck) String() string {
 func (*StatusAck) ProtoMessage() {}
 
 func (x *StatusAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2270,7 @@ func (x *StatusAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAck.ProtoReflect.Descriptor instead.
 func (*StatusAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StatusAck) GetSeq() uint64 {
@@ -2209,7 +2305,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2317,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2330,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DesiredState) GetRevision() uint64 {
@@ -2326,7 +2422,7 @@ type SliceKey struct {
 
 func (x *SliceKey) Reset() {
 	*x = SliceKey{}
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2434,7 @@ func (x *SliceKey) String() string {
 func (*SliceKey) ProtoMessage() {}
 
 func (x *SliceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2447,7 @@ func (x *SliceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceKey.ProtoReflect.Descriptor instead.
 func (*SliceKey) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SliceKey) GetRun() string {
@@ -2389,7 +2485,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2497,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2510,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Peer) GetNode() string {
@@ -2499,13 +2595,14 @@ type SliceAssignment struct {
 	// What happens to a job when the node's lease ends. If it is absent, the job is killed then.
 	Outage         *OutagePolicy `protobuf:"bytes,60,opt,name=outage,proto3" json:"outage,omitempty"`
 	ScratchInStore bool          `protobuf:"varint,71,opt,name=scratch_in_store,json=scratchInStore,proto3" json:"scratch_in_store,omitempty"` // without a disk, the slice may keep temporary files in the S3 store
+	HoldsParts     bool          `protobuf:"varint,72,opt,name=holds_parts,json=holdsParts,proto3" json:"holds_parts,omitempty"`               // the slice may store parts while it runs; see HoldPart
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SliceAssignment) Reset() {
 	*x = SliceAssignment{}
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2517,7 +2614,7 @@ func (x *SliceAssignment) String() string {
 func (*SliceAssignment) ProtoMessage() {}
 
 func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2530,7 +2627,7 @@ func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceAssignment.ProtoReflect.Descriptor instead.
 func (*SliceAssignment) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SliceAssignment) GetKey() *SliceKey {
@@ -2764,6 +2861,13 @@ func (x *SliceAssignment) GetScratchInStore() bool {
 	return false
 }
 
+func (x *SliceAssignment) GetHoldsParts() bool {
+	if x != nil {
+		return x.HoldsParts
+	}
+	return false
+}
+
 // OutagePolicy says what a node does with a job while it receives nothing from a leader.
 type OutagePolicy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2775,7 +2879,7 @@ type OutagePolicy struct {
 
 func (x *OutagePolicy) Reset() {
 	*x = OutagePolicy{}
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2787,7 +2891,7 @@ func (x *OutagePolicy) String() string {
 func (*OutagePolicy) ProtoMessage() {}
 
 func (x *OutagePolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2800,7 +2904,7 @@ func (x *OutagePolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutagePolicy.ProtoReflect.Descriptor instead.
 func (*OutagePolicy) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OutagePolicy) GetFenced() bool {
@@ -2829,7 +2933,7 @@ type SliceMember struct {
 
 func (x *SliceMember) Reset() {
 	*x = SliceMember{}
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +2945,7 @@ func (x *SliceMember) String() string {
 func (*SliceMember) ProtoMessage() {}
 
 func (x *SliceMember) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +2958,7 @@ func (x *SliceMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceMember.ProtoReflect.Descriptor instead.
 func (*SliceMember) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SliceMember) GetSlice() string {
@@ -2897,7 +3001,7 @@ type SliceScaling struct {
 
 func (x *SliceScaling) Reset() {
 	*x = SliceScaling{}
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +3013,7 @@ func (x *SliceScaling) String() string {
 func (*SliceScaling) ProtoMessage() {}
 
 func (x *SliceScaling) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +3026,7 @@ func (x *SliceScaling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceScaling.ProtoReflect.Descriptor instead.
 func (*SliceScaling) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SliceScaling) GetRole() string {
@@ -3000,7 +3104,7 @@ type SlicePeer struct {
 
 func (x *SlicePeer) Reset() {
 	*x = SlicePeer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3116,7 @@ func (x *SlicePeer) String() string {
 func (*SlicePeer) ProtoMessage() {}
 
 func (x *SlicePeer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3129,7 @@ func (x *SlicePeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlicePeer.ProtoReflect.Descriptor instead.
 func (*SlicePeer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SlicePeer) GetSlice() string {
@@ -3061,7 +3165,7 @@ type ProgramSignal struct {
 
 func (x *ProgramSignal) Reset() {
 	*x = ProgramSignal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3073,7 +3177,7 @@ func (x *ProgramSignal) String() string {
 func (*ProgramSignal) ProtoMessage() {}
 
 func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3086,7 +3190,7 @@ func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgramSignal.ProtoReflect.Descriptor instead.
 func (*ProgramSignal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ProgramSignal) GetSeq() uint64 {
@@ -3129,7 +3233,7 @@ type Egress struct {
 
 func (x *Egress) Reset() {
 	*x = Egress{}
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3245,7 @@ func (x *Egress) String() string {
 func (*Egress) ProtoMessage() {}
 
 func (x *Egress) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3258,7 @@ func (x *Egress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Egress.ProtoReflect.Descriptor instead.
 func (*Egress) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Egress) GetHosts() []string {
@@ -3191,7 +3295,7 @@ type SecretUse struct {
 
 func (x *SecretUse) Reset() {
 	*x = SecretUse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[34]
+	mi := &file_runink_v1_agent_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3307,7 @@ func (x *SecretUse) String() string {
 func (*SecretUse) ProtoMessage() {}
 
 func (x *SecretUse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[34]
+	mi := &file_runink_v1_agent_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3320,7 @@ func (x *SecretUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUse.ProtoReflect.Descriptor instead.
 func (*SecretUse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SecretUse) GetPath() string {
@@ -3262,7 +3366,7 @@ type InputFile struct {
 
 func (x *InputFile) Reset() {
 	*x = InputFile{}
-	mi := &file_runink_v1_agent_proto_msgTypes[35]
+	mi := &file_runink_v1_agent_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3274,7 +3378,7 @@ func (x *InputFile) String() string {
 func (*InputFile) ProtoMessage() {}
 
 func (x *InputFile) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[35]
+	mi := &file_runink_v1_agent_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3287,7 +3391,7 @@ func (x *InputFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputFile.ProtoReflect.Descriptor instead.
 func (*InputFile) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *InputFile) GetBlock() string {
@@ -3355,7 +3459,7 @@ type EdgeEnd struct {
 
 func (x *EdgeEnd) Reset() {
 	*x = EdgeEnd{}
-	mi := &file_runink_v1_agent_proto_msgTypes[36]
+	mi := &file_runink_v1_agent_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3367,7 +3471,7 @@ func (x *EdgeEnd) String() string {
 func (*EdgeEnd) ProtoMessage() {}
 
 func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[36]
+	mi := &file_runink_v1_agent_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3380,7 +3484,7 @@ func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeEnd.ProtoReflect.Descriptor instead.
 func (*EdgeEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *EdgeEnd) GetId() int32 {
@@ -3435,7 +3539,7 @@ type SliceGrantRequest struct {
 
 func (x *SliceGrantRequest) Reset() {
 	*x = SliceGrantRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[37]
+	mi := &file_runink_v1_agent_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +3551,7 @@ func (x *SliceGrantRequest) String() string {
 func (*SliceGrantRequest) ProtoMessage() {}
 
 func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[37]
+	mi := &file_runink_v1_agent_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +3564,7 @@ func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantRequest.ProtoReflect.Descriptor instead.
 func (*SliceGrantRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SliceGrantRequest) GetKey() *SliceKey {
@@ -3489,7 +3593,7 @@ type SliceGrantResponse struct {
 
 func (x *SliceGrantResponse) Reset() {
 	*x = SliceGrantResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[38]
+	mi := &file_runink_v1_agent_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3605,7 @@ func (x *SliceGrantResponse) String() string {
 func (*SliceGrantResponse) ProtoMessage() {}
 
 func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[38]
+	mi := &file_runink_v1_agent_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3618,7 @@ func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantResponse.ProtoReflect.Descriptor instead.
 func (*SliceGrantResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SliceGrantResponse) GetSecrets() map[string][]byte {
@@ -3560,7 +3664,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[39]
+	mi := &file_runink_v1_agent_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +3676,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[39]
+	mi := &file_runink_v1_agent_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +3689,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LogRequest) GetId() string {
@@ -3650,7 +3754,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_runink_v1_agent_proto_msgTypes[40]
+	mi := &file_runink_v1_agent_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3766,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[40]
+	mi := &file_runink_v1_agent_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3779,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LogChunk) GetId() string {
@@ -3721,7 +3825,7 @@ type PushLogResponse struct {
 
 func (x *PushLogResponse) Reset() {
 	*x = PushLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[41]
+	mi := &file_runink_v1_agent_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3733,7 +3837,7 @@ func (x *PushLogResponse) String() string {
 func (*PushLogResponse) ProtoMessage() {}
 
 func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[41]
+	mi := &file_runink_v1_agent_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3746,7 +3850,7 @@ func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushLogResponse.ProtoReflect.Descriptor instead.
 func (*PushLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{43}
 }
 
 // LogRefusal is the response to a LogRequest that could not be served with a PushLog call.
@@ -3760,7 +3864,7 @@ type LogRefusal struct {
 
 func (x *LogRefusal) Reset() {
 	*x = LogRefusal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[42]
+	mi := &file_runink_v1_agent_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3772,7 +3876,7 @@ func (x *LogRefusal) String() string {
 func (*LogRefusal) ProtoMessage() {}
 
 func (x *LogRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[42]
+	mi := &file_runink_v1_agent_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3785,7 +3889,7 @@ func (x *LogRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRefusal.ProtoReflect.Descriptor instead.
 func (*LogRefusal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LogRefusal) GetId() string {
@@ -3816,7 +3920,7 @@ type StoreLogRequest struct {
 
 func (x *StoreLogRequest) Reset() {
 	*x = StoreLogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[43]
+	mi := &file_runink_v1_agent_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3828,7 +3932,7 @@ func (x *StoreLogRequest) String() string {
 func (*StoreLogRequest) ProtoMessage() {}
 
 func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[43]
+	mi := &file_runink_v1_agent_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3841,7 +3945,7 @@ func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogRequest.ProtoReflect.Descriptor instead.
 func (*StoreLogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{43}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StoreLogRequest) GetKey() *SliceKey {
@@ -3892,7 +3996,7 @@ type StoredStream struct {
 
 func (x *StoredStream) Reset() {
 	*x = StoredStream{}
-	mi := &file_runink_v1_agent_proto_msgTypes[44]
+	mi := &file_runink_v1_agent_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3904,7 +4008,7 @@ func (x *StoredStream) String() string {
 func (*StoredStream) ProtoMessage() {}
 
 func (x *StoredStream) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[44]
+	mi := &file_runink_v1_agent_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3917,7 +4021,7 @@ func (x *StoredStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStream.ProtoReflect.Descriptor instead.
 func (*StoredStream) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{44}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StoredStream) GetStream() string {
@@ -3956,7 +4060,7 @@ type StoreLogResponse struct {
 
 func (x *StoreLogResponse) Reset() {
 	*x = StoreLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[45]
+	mi := &file_runink_v1_agent_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3968,7 +4072,7 @@ func (x *StoreLogResponse) String() string {
 func (*StoreLogResponse) ProtoMessage() {}
 
 func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[45]
+	mi := &file_runink_v1_agent_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3981,7 +4085,7 @@ func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogResponse.ProtoReflect.Descriptor instead.
 func (*StoreLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{45}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{47}
 }
 
 var File_runink_v1_agent_proto protoreflect.FileDescriptor
@@ -4152,14 +4256,19 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\bsnapshot\x18\v \x01(\tR\bsnapshot\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x87\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x9b\x01\n" +
 	"\n" +
 	"OutputPart\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x16\n" +
 	"\x06digest\x18\x04 \x01(\tR\x06digest\x12!\n" +
-	"\fstaged_bytes\x18\x05 \x01(\x03R\vstagedBytes\"\xfa\x02\n" +
+	"\fstaged_bytes\x18\x05 \x01(\x03R\vstagedBytes\x12\x12\n" +
+	"\x04held\x18\x06 \x01(\bR\x04held\"c\n" +
+	"\x0fHoldPartRequest\x12%\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12)\n" +
+	"\x04part\x18\x02 \x01(\v2\x15.runink.v1.OutputPartR\x04part\"\x12\n" +
+	"\x10HoldPartResponse\"\xfa\x02\n" +
 	"\x11ControllerMessage\x12.\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.runink.v1.WelcomeH\x00R\awelcome\x12>\n" +
 	"\rheartbeat_ack\x18\x02 \x01(\v2\x17.runink.v1.HeartbeatAckH\x00R\fheartbeatAck\x125\n" +
@@ -4215,7 +4324,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\xd2\n" +
+	"submitHost\"\xf3\n" +
 	"\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
@@ -4252,7 +4361,9 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\amembers\x18\x1f \x03(\v2\x16.runink.v1.SliceMemberR\amembers\x120\n" +
 	"\x06system\x18( \x01(\v2\x18.runink.v1.SystemVersionR\x06system\x12/\n" +
 	"\x06outage\x18< \x01(\v2\x17.runink.v1.OutagePolicyR\x06outage\x12(\n" +
-	"\x10scratch_in_store\x18G \x01(\bR\x0escratchInStore\x1a9\n" +
+	"\x10scratch_in_store\x18G \x01(\bR\x0escratchInStore\x12\x1f\n" +
+	"\vholds_parts\x18H \x01(\bR\n" +
+	"holdsParts\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
@@ -4356,13 +4467,14 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x16\n" +
 	"\x06packed\x18\x04 \x01(\x03R\x06packed\"\x12\n" +
-	"\x10StoreLogResponse2\xe9\x02\n" +
+	"\x10StoreLogResponse2\xae\x03\n" +
 	"\fAgentService\x12D\n" +
 	"\aSession\x12\x17.runink.v1.AgentMessage\x1a\x1c.runink.v1.ControllerMessage(\x010\x01\x12I\n" +
 	"\n" +
 	"SliceGrant\x12\x1c.runink.v1.SliceGrantRequest\x1a\x1d.runink.v1.SliceGrantResponse\x12<\n" +
 	"\aPushLog\x12\x13.runink.v1.LogChunk\x1a\x1a.runink.v1.PushLogResponse(\x01\x12E\n" +
 	"\bStoreLog\x12\x1a.runink.v1.StoreLogRequest\x1a\x1b.runink.v1.StoreLogResponse(\x01\x12C\n" +
+	"\bHoldPart\x12\x1a.runink.v1.HoldPartRequest\x1a\x1b.runink.v1.HoldPartResponse\x12C\n" +
 	"\bFindPeer\x12\x1a.runink.v1.FindPeerRequest\x1a\x1b.runink.v1.FindPeerResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
@@ -4377,7 +4489,7 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_runink_v1_agent_proto_goTypes = []any{
 	(*FindPeerRequest)(nil),       // 0: runink.v1.FindPeerRequest
 	(*FindPeerResponse)(nil),      // 1: runink.v1.FindPeerResponse
@@ -4398,122 +4510,128 @@ var file_runink_v1_agent_proto_goTypes = []any{
 	(*GPUUsage)(nil),              // 16: runink.v1.GPUUsage
 	(*BlockCount)(nil),            // 17: runink.v1.BlockCount
 	(*OutputPart)(nil),            // 18: runink.v1.OutputPart
-	(*ControllerMessage)(nil),     // 19: runink.v1.ControllerMessage
-	(*ReplaceProgram)(nil),        // 20: runink.v1.ReplaceProgram
-	(*Welcome)(nil),               // 21: runink.v1.Welcome
-	(*HeartbeatAck)(nil),          // 22: runink.v1.HeartbeatAck
-	(*StatusAck)(nil),             // 23: runink.v1.StatusAck
-	(*DesiredState)(nil),          // 24: runink.v1.DesiredState
-	(*SliceKey)(nil),              // 25: runink.v1.SliceKey
-	(*Peer)(nil),                  // 26: runink.v1.Peer
-	(*SliceAssignment)(nil),       // 27: runink.v1.SliceAssignment
-	(*OutagePolicy)(nil),          // 28: runink.v1.OutagePolicy
-	(*SliceMember)(nil),           // 29: runink.v1.SliceMember
-	(*SliceScaling)(nil),          // 30: runink.v1.SliceScaling
-	(*SlicePeer)(nil),             // 31: runink.v1.SlicePeer
-	(*ProgramSignal)(nil),         // 32: runink.v1.ProgramSignal
-	(*Egress)(nil),                // 33: runink.v1.Egress
-	(*SecretUse)(nil),             // 34: runink.v1.SecretUse
-	(*InputFile)(nil),             // 35: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 36: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 37: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 38: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 39: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 40: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 41: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 42: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 43: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 44: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 45: runink.v1.StoreLogResponse
-	nil,                           // 46: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 47: runink.v1.SliceTimes.BlocksEntry
-	nil,                           // 48: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 49: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 50: runink.v1.SliceAssignment.CopiesEntry
-	nil,                           // 51: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 52: runink.v1.Resources
-	(*Program)(nil),               // 53: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
-	(*SystemVersion)(nil),         // 55: runink.v1.SystemVersion
+	(*HoldPartRequest)(nil),       // 19: runink.v1.HoldPartRequest
+	(*HoldPartResponse)(nil),      // 20: runink.v1.HoldPartResponse
+	(*ControllerMessage)(nil),     // 21: runink.v1.ControllerMessage
+	(*ReplaceProgram)(nil),        // 22: runink.v1.ReplaceProgram
+	(*Welcome)(nil),               // 23: runink.v1.Welcome
+	(*HeartbeatAck)(nil),          // 24: runink.v1.HeartbeatAck
+	(*StatusAck)(nil),             // 25: runink.v1.StatusAck
+	(*DesiredState)(nil),          // 26: runink.v1.DesiredState
+	(*SliceKey)(nil),              // 27: runink.v1.SliceKey
+	(*Peer)(nil),                  // 28: runink.v1.Peer
+	(*SliceAssignment)(nil),       // 29: runink.v1.SliceAssignment
+	(*OutagePolicy)(nil),          // 30: runink.v1.OutagePolicy
+	(*SliceMember)(nil),           // 31: runink.v1.SliceMember
+	(*SliceScaling)(nil),          // 32: runink.v1.SliceScaling
+	(*SlicePeer)(nil),             // 33: runink.v1.SlicePeer
+	(*ProgramSignal)(nil),         // 34: runink.v1.ProgramSignal
+	(*Egress)(nil),                // 35: runink.v1.Egress
+	(*SecretUse)(nil),             // 36: runink.v1.SecretUse
+	(*InputFile)(nil),             // 37: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 38: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 39: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 40: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 41: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 42: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 43: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 44: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 45: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 46: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 47: runink.v1.StoreLogResponse
+	nil,                           // 48: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 49: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 50: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 51: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 52: runink.v1.SliceAssignment.CopiesEntry
+	nil,                           // 53: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 54: runink.v1.Resources
+	(*Program)(nil),               // 55: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 56: google.protobuf.Timestamp
+	(*SystemVersion)(nil),         // 57: runink.v1.SystemVersion
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
-	26, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
+	28, // 0: runink.v1.FindPeerResponse.peer:type_name -> runink.v1.Peer
 	4,  // 1: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
 	5,  // 2: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat
 	6,  // 3: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
-	42, // 4: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
+	44, // 4: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
 	3,  // 5: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
-	52, // 6: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
+	54, // 6: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
 	7,  // 7: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
-	53, // 8: runink.v1.Hello.program:type_name -> runink.v1.Program
-	54, // 9: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
+	55, // 8: runink.v1.Hello.program:type_name -> runink.v1.Program
+	56, // 9: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
 	7,  // 10: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
-	54, // 11: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
-	54, // 12: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
+	56, // 11: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
+	56, // 12: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
 	13, // 13: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
-	46, // 14: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
+	48, // 14: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
 	18, // 15: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
 	11, // 16: runink.v1.SliceStatus.times:type_name -> runink.v1.SliceTimes
 	8,  // 17: runink.v1.SliceStatus.tasks:type_name -> runink.v1.TaskReport
-	25, // 18: runink.v1.TaskReport.release:type_name -> runink.v1.SliceKey
+	27, // 18: runink.v1.TaskReport.release:type_name -> runink.v1.SliceKey
 	9,  // 19: runink.v1.TaskReport.stages:type_name -> runink.v1.Stage
 	10, // 20: runink.v1.TaskReport.slices:type_name -> runink.v1.SliceWork
-	47, // 21: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
+	49, // 21: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
 	15, // 22: runink.v1.SliceExit.usage:type_name -> runink.v1.Usage
 	14, // 23: runink.v1.SliceExit.resize:type_name -> runink.v1.Resize
 	16, // 24: runink.v1.Usage.gpus:type_name -> runink.v1.GPUUsage
-	48, // 25: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
-	21, // 26: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
-	22, // 27: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
-	23, // 28: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
-	24, // 29: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
-	39, // 30: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
-	20, // 31: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
-	25, // 32: runink.v1.Welcome.superseded:type_name -> runink.v1.SliceKey
-	54, // 33: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
-	27, // 34: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
-	26, // 35: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
-	25, // 36: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
-	25, // 37: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
-	52, // 38: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
-	49, // 39: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
-	35, // 40: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
-	36, // 41: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
-	52, // 42: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
-	34, // 43: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
-	33, // 44: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
-	32, // 45: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
-	50, // 46: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
-	30, // 47: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
-	29, // 48: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
-	55, // 49: runink.v1.SliceAssignment.system:type_name -> runink.v1.SystemVersion
-	28, // 50: runink.v1.SliceAssignment.outage:type_name -> runink.v1.OutagePolicy
-	52, // 51: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
-	31, // 52: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
-	31, // 53: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
-	31, // 54: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
-	25, // 55: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	51, // 56: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	25, // 57: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	25, // 58: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	44, // 59: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	17, // 60: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	12, // 61: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	2,  // 62: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	37, // 63: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	40, // 64: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	43, // 65: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	0,  // 66: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
-	19, // 67: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	38, // 68: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	41, // 69: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	45, // 70: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	1,  // 71: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
-	67, // [67:72] is the sub-list for method output_type
-	62, // [62:67] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	50, // 25: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
+	27, // 26: runink.v1.HoldPartRequest.key:type_name -> runink.v1.SliceKey
+	18, // 27: runink.v1.HoldPartRequest.part:type_name -> runink.v1.OutputPart
+	23, // 28: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
+	24, // 29: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
+	25, // 30: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
+	26, // 31: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
+	41, // 32: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
+	22, // 33: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
+	27, // 34: runink.v1.Welcome.superseded:type_name -> runink.v1.SliceKey
+	56, // 35: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
+	29, // 36: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
+	28, // 37: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
+	27, // 38: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
+	27, // 39: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
+	54, // 40: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
+	51, // 41: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
+	37, // 42: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
+	38, // 43: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
+	54, // 44: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
+	36, // 45: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
+	35, // 46: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
+	34, // 47: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
+	52, // 48: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
+	32, // 49: runink.v1.SliceAssignment.scaling:type_name -> runink.v1.SliceScaling
+	31, // 50: runink.v1.SliceAssignment.members:type_name -> runink.v1.SliceMember
+	57, // 51: runink.v1.SliceAssignment.system:type_name -> runink.v1.SystemVersion
+	30, // 52: runink.v1.SliceAssignment.outage:type_name -> runink.v1.OutagePolicy
+	54, // 53: runink.v1.SliceMember.limits:type_name -> runink.v1.Resources
+	33, // 54: runink.v1.SliceScaling.coordinator:type_name -> runink.v1.SlicePeer
+	33, // 55: runink.v1.SliceScaling.workers:type_name -> runink.v1.SlicePeer
+	33, // 56: runink.v1.SliceScaling.homes:type_name -> runink.v1.SlicePeer
+	27, // 57: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	53, // 58: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	27, // 59: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	27, // 60: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	46, // 61: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	17, // 62: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	12, // 63: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	2,  // 64: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	39, // 65: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	42, // 66: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	45, // 67: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	19, // 68: runink.v1.AgentService.HoldPart:input_type -> runink.v1.HoldPartRequest
+	0,  // 69: runink.v1.AgentService.FindPeer:input_type -> runink.v1.FindPeerRequest
+	21, // 70: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	40, // 71: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	43, // 72: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	47, // 73: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	20, // 74: runink.v1.AgentService.HoldPart:output_type -> runink.v1.HoldPartResponse
+	1,  // 75: runink.v1.AgentService.FindPeer:output_type -> runink.v1.FindPeerResponse
+	70, // [70:76] is the sub-list for method output_type
+	64, // [64:70] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -4530,7 +4648,7 @@ func file_runink_v1_agent_proto_init() {
 		(*AgentMessage_LogRefusal)(nil),
 		(*AgentMessage_Forgotten)(nil),
 	}
-	file_runink_v1_agent_proto_msgTypes[19].OneofWrappers = []any{
+	file_runink_v1_agent_proto_msgTypes[21].OneofWrappers = []any{
 		(*ControllerMessage_Welcome)(nil),
 		(*ControllerMessage_HeartbeatAck)(nil),
 		(*ControllerMessage_StatusAck)(nil),
@@ -4544,7 +4662,7 @@ func file_runink_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_agent_proto_rawDesc), len(file_runink_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	AgentService_SliceGrant_FullMethodName = "/runink.v1.AgentService/SliceGrant"
 	AgentService_PushLog_FullMethodName    = "/runink.v1.AgentService/PushLog"
 	AgentService_StoreLog_FullMethodName   = "/runink.v1.AgentService/StoreLog"
+	AgentService_HoldPart_FullMethodName   = "/runink.v1.AgentService/HoldPart"
 	AgentService_FindPeer_FullMethodName   = "/runink.v1.AgentService/FindPeer"
 )
 
@@ -46,6 +47,9 @@ type AgentServiceClient interface {
 	// not_found if the run was deleted or the attempt never ran on the calling node. The log does not need to be kept
 	// in that case.
 	StoreLog(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[StoreLogRequest, StoreLogResponse], error)
+	// HoldPart keeps an uploaded part until its run commits or ends, and allows the run's slices to report it. The slice
+	// must be placed on the calling node, which has verified the content.
+	HoldPart(ctx context.Context, in *HoldPartRequest, opts ...grpc.CallOption) (*HoldPartResponse, error)
 	// FindPeer returns the node that an address belongs to. It is for agents that have a partial peer list.
 	FindPeer(ctx context.Context, in *FindPeerRequest, opts ...grpc.CallOption) (*FindPeerResponse, error)
 }
@@ -107,6 +111,16 @@ func (c *agentServiceClient) StoreLog(ctx context.Context, opts ...grpc.CallOpti
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AgentService_StoreLogClient = grpc.ClientStreamingClient[StoreLogRequest, StoreLogResponse]
 
+func (c *agentServiceClient) HoldPart(ctx context.Context, in *HoldPartRequest, opts ...grpc.CallOption) (*HoldPartResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HoldPartResponse)
+	err := c.cc.Invoke(ctx, AgentService_HoldPart_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *agentServiceClient) FindPeer(ctx context.Context, in *FindPeerRequest, opts ...grpc.CallOption) (*FindPeerResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FindPeerResponse)
@@ -137,6 +151,9 @@ type AgentServiceServer interface {
 	// not_found if the run was deleted or the attempt never ran on the calling node. The log does not need to be kept
 	// in that case.
 	StoreLog(grpc.ClientStreamingServer[StoreLogRequest, StoreLogResponse]) error
+	// HoldPart keeps an uploaded part until its run commits or ends, and allows the run's slices to report it. The slice
+	// must be placed on the calling node, which has verified the content.
+	HoldPart(context.Context, *HoldPartRequest) (*HoldPartResponse, error)
 	// FindPeer returns the node that an address belongs to. It is for agents that have a partial peer list.
 	FindPeer(context.Context, *FindPeerRequest) (*FindPeerResponse, error)
 	mustEmbedUnimplementedAgentServiceServer()
@@ -160,6 +177,9 @@ func (UnimplementedAgentServiceServer) PushLog(grpc.ClientStreamingServer[LogChu
 }
 func (UnimplementedAgentServiceServer) StoreLog(grpc.ClientStreamingServer[StoreLogRequest, StoreLogResponse]) error {
 	return status.Error(codes.Unimplemented, "method StoreLog not implemented")
+}
+func (UnimplementedAgentServiceServer) HoldPart(context.Context, *HoldPartRequest) (*HoldPartResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HoldPart not implemented")
 }
 func (UnimplementedAgentServiceServer) FindPeer(context.Context, *FindPeerRequest) (*FindPeerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindPeer not implemented")
@@ -224,6 +244,24 @@ func _AgentService_StoreLog_Handler(srv interface{}, stream grpc.ServerStream) e
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AgentService_StoreLogServer = grpc.ClientStreamingServer[StoreLogRequest, StoreLogResponse]
 
+func _AgentService_HoldPart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HoldPartRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AgentServiceServer).HoldPart(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AgentService_HoldPart_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AgentServiceServer).HoldPart(ctx, req.(*HoldPartRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AgentService_FindPeer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(FindPeerRequest)
 	if err := dec(in); err != nil {
@@ -252,6 +290,10 @@ var AgentService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SliceGrant",
 			Handler:    _AgentService_SliceGrant_Handler,
+		},
+		{
+			MethodName: "HoldPart",
+			Handler:    _AgentService_HoldPart_Handler,
 		},
 		{
 			MethodName: "FindPeer",

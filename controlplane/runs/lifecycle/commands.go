@@ -16,6 +16,7 @@ const (
 	CmdSubmit        = "runs.submit"
 	CmdPlace         = "runs.place"
 	CmdStatus        = "runs.status"
+	CmdHoldPart      = "runs.hold_part"
 	CmdCommit        = "runs.commit"
 	CmdPublish       = "runs.publish"
 	CmdCancel        = "runs.cancel"
@@ -90,6 +91,7 @@ func Register(reg *barn.Registry, h Hooks) Control {
 	reg.Handle(CmdStatus, 1, barn.JSONHandler(h.status), barn.Unaudited())
 	reg.Handle(CmdStatus, 2, barn.JSONHandler(h.status), barn.Since(2), barn.Unaudited())
 	reg.DisableEvents(model.StreamPrefix)
+	reg.Handle(CmdHoldPart, 1, barn.JSONHandler(h.holdPart), barn.Since(feature.HeldParts.Version()), barn.Unaudited())
 	reg.Handle(CmdCommit, 1, barn.JSONHandler(h.commit))
 	reg.Handle(CmdPublish, 1, barn.JSONHandler(h.retryPublish), barn.Since(2))
 	reg.Handle(CmdCancel, 1, barn.JSONHandler(h.cancel))

@@ -69,6 +69,11 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
 		}
 		st.Outputs = append(st.Outputs, out)
 	}
+	if a := h.attemptsOf(tx, m.Time, p.Run, st); a.releaseHolds() {
+		if err := a.restorePartRefs(); err != nil {
+			return none{}, err
+		}
+	}
 	st.Committed, st.Quality = st.Stamp(m.Time), p.Quality
 	if err := h.startPublishing(tx, spec, &st); err != nil {
 		return none{}, err

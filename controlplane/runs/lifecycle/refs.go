@@ -18,6 +18,9 @@ func (a *runAttempts) restorePartRefs() error {
 			artifacts.Ref(a.tx, p.Digest, a.run)
 		}
 	}
+	for _, key := range heldKeys(a.tx, a.run) {
+		artifacts.Ref(a.tx, digestOfHold(key), a.run)
+	}
 	return a.restoreInputRefs()
 }
 
@@ -32,6 +35,7 @@ func (a *runAttempts) dropPartRefs() error {
 			artifacts.Unref(a.tx, p.Digest, a.run)
 		}
 	}
+	a.releaseHolds()
 	return a.restoreInputRefs()
 }
 

@@ -190,8 +190,8 @@ func (a *runAttempts) addRefusedRows(parts []model.Part) {
 	}
 }
 
-// checkParts turns a successful exit into ExitLost if one of its parts is no longer registered. It returns any other
-// exit unchanged.
+// checkParts turns a successful exit into ExitLost if one of its parts is no longer registered, or lacks the hold that it
+// needs. It returns any other exit unchanged.
 //
 // An agent does not upload a part if an earlier run has already stored the same content. That blob can be
 // garbage-collected before this run references it, and the part is then missing.
@@ -200,9 +200,12 @@ func (a *runAttempts) checkParts(exit model.Exit, parts []model.Part) (model.Exi
 		return exit, nil
 	}
 	for _, p := range parts {
-		_, ok, err := artifacts.Lookup(a.tx, p.Digest)
+		blob, ok, err := artifacts.Lookup(a.tx, p.Digest)
 		if err != nil {
 			return exit, err
+		}
+		if p.Held && (!a.isHeld(p) || blob.Size != p.Bytes) {
+			return model.Exit{Reason: model.ExitLost, Message: "no node has stored part " + p.Digest + " of " + p.Block + " for this run"}, nil
 		}
 		if !ok {
 			return model.Exit{Reason: model.ExitLost, Message: "part " + p.Digest + " of " + p.Block + " was garbage-collected before it was recorded"}, nil

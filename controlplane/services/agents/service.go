@@ -28,6 +28,7 @@ func Service() service.Definition {
 			v1.AgentService_SliceGrant_FullMethodName: {Allow: nodes},
 			v1.AgentService_PushLog_FullMethodName:    {Allow: nodes},
 			v1.AgentService_StoreLog_FullMethodName:   {Allow: nodes},
+			v1.AgentService_HoldPart_FullMethodName:   {Allow: nodes},
 			v1.AgentService_FindPeer_FullMethodName:   {Allow: nodes},
 		},
 		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
@@ -57,6 +58,10 @@ func (s *server) PushLog(stream grpc.ClientStreamingServer[v1.LogChunk, v1.PushL
 func (s *server) FindPeer(ctx context.Context, req *v1.FindPeerRequest) (*v1.FindPeerResponse, error) {
 	p, err := s.runs.FindPeer(ctx, req.GetAddress())
 	return &v1.FindPeerResponse{Peer: p}, err
+}
+
+func (s *server) HoldPart(ctx context.Context, req *v1.HoldPartRequest) (*v1.HoldPartResponse, error) {
+	return &v1.HoldPartResponse{}, s.runs.HoldPart(ctx, service.CallerOf(ctx).Name, req)
 }
 
 // StoreLog stores a finished slice's log with the outputs of its run.

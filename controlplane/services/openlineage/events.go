@@ -121,7 +121,7 @@ func ContentOf(parts []model.Part, block string) (rows int64, digest string) {
 	case 1:
 		return rows, all[0].Digest
 	}
-	slices.SortFunc(all, func(a, b model.Part) int { return cmp.Compare(a.Slice, b.Slice) })
+	slices.SortStableFunc(all, func(a, b model.Part) int { return cmp.Compare(a.Slice, b.Slice) })
 	var b strings.Builder
 	for _, p := range all {
 		b.WriteString(p.Digest + "\n")

@@ -12,8 +12,8 @@ import (
 type PartStore interface {
 	// Accepts reports whether Store can be used.
 	Accepts() bool
-	// Store makes a part durable, in place of any earlier part of the same output. It calls write for each attempt,
-	// and the content must have the part's size and digest. Calls must not overlap.
+	// Store makes a part durable until the run ends, so that any of its processes can report the part. It calls write for
+	// each attempt, and the content must have the part's size and digest.
 	Store(ctx context.Context, p Part, write func(io.Writer) error) error
 }
 

@@ -21,6 +21,8 @@ type Part struct {
 	Digest string // "sha256:…"
 	// StagedBytes is the size of the files that the part lists, if it is the manifest of a staged sink.
 	StagedBytes int64
+	// IsHeld is true if a PartStore has the content.
+	IsHeld bool `json:",omitempty"`
 }
 
 // PartFile is a file that holds one part of a sink's output.

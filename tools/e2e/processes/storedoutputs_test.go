@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -41,6 +42,8 @@ func (l *eventLake) submitPeople(first int) (id string) {
 		dsl += fmt.Sprintf("\n\n@sink(\"file://%s\", name=%s, on_error=fail)", sink.uri, sink.name)
 	}
 	dsl += "\n\n" + `@sink("s3://lake/people/{city}.parquet", name=published, endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")` + "\n"
+	dsl += "\n" + `@sink("s3://lake/people.csv", name=joined, endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")` + "\n"
+	dsl += "\n" + `@sink("table://people", name=table, on_error=fail)` + "\n"
 	return strings.TrimSpace(l.mustRun("run", l.write("people.dsl", dsl), "--herd", "sales", "--task-size", "64Ki"))
 }
 
@@ -64,6 +67,9 @@ func (l *eventLake) checkArtifacts(id, condition string) {
 		l.mustRun("artifact", "get", id+"/"+sink.name, "-o", target)
 		l.checkPeople(fmt.Sprintf(sink.read, target), condition)
 	}
+	target := filepath.Join(l.t.TempDir(), "table.parquet")
+	l.mustRun("sql", "FROM read('table://people')", "--herd", "sales", "--out", target)
+	l.checkPeople(duckdb.Quote(target), condition)
 }
 
 func (l *eventLake) awaitPeople(ctx context.Context, id string) *v1.Run {
@@ -74,12 +80,18 @@ func (l *eventLake) awaitPeople(ctx context.Context, id string) *v1.Run {
 			l.t.Errorf("want several tasks that encode %s:\n%s", sink, l.describeRun(id))
 		}
 	}
+	for _, o := range run.Outputs {
+		if (len(o.Parts) > 1) != slices.Contains([]string{"text", "joined", "table"}, o.Block) || o.Rows != storedPeople {
+			l.t.Errorf("output %s has %d rows in %d parts:\n%s", o.Block, o.Rows, len(o.Parts), l.describeRun(id))
+		}
+	}
 	l.checkArtifacts(id, "true")
+	l.checkPeople(duckdb.Quote(l.store.File("s3://lake/people.csv")), "true")
 	l.checkPeople(duckdb.Quote(l.store.File("s3://lake/people/*.parquet")), "true")
 	return run
 }
 
-// Tasks encode large outputs, and the coordinator streams them to either kind of artifact store. Downloads, previews,
+// Tasks encode large outputs, and stream them to either kind of artifact store. Downloads, previews,
 // masks, erasure and publishers then treat them like any other part.
 //
 //test:covers pipeline/tasks pipeline/engine pipeline/runtime agent internal/slicechan
