@@ -26,8 +26,8 @@ func newImportSlurmCmd() *cobra.Command {
 labels, licences, priority weights, herds, users, QOS and past usage that they describe. The report begins
 with what will behave differently, and then lists what each setting was converted to.
 
-If any value is invalid, nothing is changed. The import never deletes anything, and never counts usage
-twice, so you can repeat it, for example after more nodes have joined.`,
+If any value is invalid, nothing is changed. The import deletes records only with --prune, and never counts
+usage twice, so you can repeat it, for example after more nodes have joined.`,
 		Example: "  runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			if files.Conf == "" && len(files.Dumps) == 0 {
@@ -65,6 +65,7 @@ twice, so you can repeat it, for example after more nodes have joined.`,
 	f.StringVar(&files.Passwd, "passwd", "/etc/passwd", "`FILE` with the users; without --passwd and --group, this host's name service is asked")
 	f.StringVar(&files.Group, "group", "/etc/group", "`FILE` with the groups")
 	f.BoolVar(&dryRun, "dry-run", false, "print the report without changing anything")
+	f.BoolVar(&files.Prune, "prune", false, "remove the users, memberships, job limits and budgets that the dump lacks")
 	f.StringVar(&file, "write", "", "write a new `FILE` for \"runink cluster apply\" instead of changing the cluster")
 	c.MarkFlagsMutuallyExclusive("dry-run", "write")
 	return c
@@ -84,6 +85,9 @@ func writeImport(c *cobra.Command, api *apiclient.Client, plan *slurmconf.Plan, 
 	}
 	if len(plan.Usage) > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "notice: past usage is not configuration; after applying the file, run: runink import-slurm --dump %s\n", strings.Join(plan.UsageFiles, " --dump "))
+	}
+	for _, d := range plan.Deletions {
+		fmt.Fprintf(c.ErrOrStderr(), "notice: applying the file deletes %s %s only with --prune\n", d.Kind, d.Name)
 	}
 	for _, change := range plan.Labels {
 		if len(change.Remove) > 0 {

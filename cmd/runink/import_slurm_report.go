@@ -45,7 +45,11 @@ func printFindings(w io.Writer, report []slurmconf.Finding, effect slurmconf.Eff
 		if more := repeats[[2]string{f.Setting, f.Result}] - 1; more > 0 {
 			place += fmt.Sprintf(" (+%d)", more)
 		}
-		row(w, place, fmt.Sprintf("%.60s", f.Setting), f.Result)
+		setting := fmt.Sprintf("%.60s", f.Setting)
+		if setting != f.Setting {
+			setting += "… (-o json has the rest)"
+		}
+		row(w, place, setting, f.Result)
 	}
 	fmt.Fprintln(w)
 }

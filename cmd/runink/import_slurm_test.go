@@ -36,6 +36,15 @@ func TestImportWritesAConfiguration(t *testing.T) {
 		commandCase{importUsage, 0, "Imported"},
 		commandCase{importUsage, 0, "Imported"},
 		commandCase{"budget list", 0, "chem-lab 10.00 2.00"},
+		commandCase{"job-account put chem-lab", 0, "slurm=chem_lab$"},
+		commandCase{"user set ada --max-jobs 3", 0, ""},
+		commandCase{"user put bob --uid 2002 --gid 3000 --herds chem-lab", 0, ""},
+		commandCase{"budget put ada@chem-lab --cpu-hours 1", 0, ""},
+		commandCase{importSlurm, 0, "user bob in herd chem-lab it stays.* budget ada@chem-lab it stays.* MaxJobs=3 of user ada it stays"},
+		commandCase{importSlurm + " --prune", 0, "user bob in herd chem-lab removed.* budget ada@chem-lab removed.* MaxJobs=3 of user ada removed"},
+		commandCase{"user delete bob", clibase.ExitNotFound, "not found"},
+		commandCase{"budget delete ada@chem-lab", clibase.ExitNotFound, "not found"},
+		commandCase{importUsage + " --prune", clibase.ExitUsage, "no dump has users"},
 		commandCase{"slurm --kill-on-bad-exit", 0, "kill-on-bad-exit no-requeue$"},
 	)
 }
@@ -52,6 +61,7 @@ func TestRulesOfPartitions(t *testing.T) {
 		commandCase{"partition put gpu --nodes-with gpu", 0, "allow-groups=a,b"},
 		commandCase{"partition set gpu --hidden --max-memory-per-node 0 --submit-hosts=", 0, "allow-groups=a,b hidden$"},
 		commandCase{"partition set gpu --qos absent", clibase.ExitNotFound, `QOS "absent" not found`},
+		commandCase{"partition set gpu --deny-qos absent", clibase.ExitNotFound, `QOS "absent" not found`},
 		commandCase{"cluster apply " + file, 0, "applied 1 change"},
 		commandCase{"partition list", 0, "5m0s false -$"},
 	)

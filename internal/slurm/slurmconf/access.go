@@ -27,6 +27,9 @@ func (n *nodeImporter) importAccess(p *v1.Partition, all entry, s setting) bool 
 		rules.AllowQos = split(strings.ToLower(s.value))
 	case s.is("DenyQos"):
 		rules.DenyQos = split(strings.ToLower(s.value))
+		for _, name := range rules.DenyQos {
+			n.requireQOS(s, name)
+		}
 	case s.is("AllowGroups"):
 		rules.AllowGroups = n.allowedGroups(p, s)
 	case s.is("AllocNodes"):
@@ -87,6 +90,17 @@ func (n *nodeImporter) herdsBelow(s setting) (herds []string) {
 			n.reportSkipped(s, "account %s is in no dump, so its herd %s has no users yet", account, herd)
 		}
 		herds = append(herds, herd)
+	}
+	return herds
+}
+
+// withNewSubAccounts extends a list of herds by the descendants that this import creates.
+func (n *nodeImporter) withNewSubAccounts(herds []string) []string {
+	for _, account := range slices.Sorted(maps.Keys(n.parents)) {
+		isListed := func(ancestor string) bool { return slices.Contains(herds, n.herds[ancestor]) }
+		if slices.Contains(n.Herds, n.herdOf(account)) && slices.ContainsFunc(n.withAncestors(account), isListed) {
+			herds = append(herds, n.herdOf(account))
+		}
 	}
 	return herds
 }

@@ -90,6 +90,7 @@ func (im *importer) importGlobals(file string) {
 		}
 	}
 	im.reportEnforcement(file)
+	im.reportVisibility(file)
 	if existing := im.cluster.Site.GetSlurm(); !proto.Equal(policy, cmp.Or(existing.GetJobs(), &v1.JobPolicy{})) {
 		im.Site.Slurm = proto.CloneOf(cmp.Or(existing, &v1.SlurmSettings{}))
 		im.Site.Slurm.Jobs = policy

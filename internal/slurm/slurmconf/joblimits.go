@@ -1,7 +1,7 @@
 package slurmconf
 
 import (
-	"cmp"
+	"math"
 	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -19,24 +19,36 @@ func inheritJobLimits(parent, e entry) entry {
 	return slices.DeleteFunc(slices.Concat(parent, e[1:]), func(s setting) bool { return !isJobLimit(s) })
 }
 
-// importJobLimits sets the limits that all of a user's associations have. The user keeps the others.
-func (im *importer) importJobLimits(u *v1.User, associations []entry) {
-	running := im.sumOfLimits(u, associations, "MaxJobs")
-	submitted := min(im.sumOfLimits(u, associations, "MaxSubmitJobs"), maxSubmitted)
-	if running == 0 && submitted == 0 {
-		return
+// blockingLimit returns the limit of 0 with which an association can run no job, if there is one.
+func blockingLimit(limits entry) (setting, bool) {
+	for _, key := range []string{"MaxJobs", "MaxSubmitJobs"} {
+		if s := limits.get(key); isZero(s) {
+			return s, true
+		}
 	}
-	u.Limits = cmp.Or(u.Limits, &v1.UserLimits{})
-	u.Limits.Jobs, u.Limits.Submitted = cmp.Or(running, u.Limits.Jobs), cmp.Or(submitted, u.Limits.Submitted)
+	return setting{}, false
+}
+
+// importJobLimits sets the limits that all of a user's associations have. The user's other limits are leftovers.
+func (im *importer) importJobLimits(u *v1.User, associations []entry) {
+	limitOf := func(key string, current, highest int64) int64 {
+		sum := im.sumOfLimits(associations, key)
+		if sum == 0 && current != 0 && !im.reportLeftover("%s=%d of user %s", key, current, u.Name) {
+			return current
+		}
+		return min(sum, highest)
+	}
+	running, submitted := limitOf("MaxJobs", u.Limits.GetJobs(), math.MaxInt64), limitOf("MaxSubmitJobs", u.Limits.GetSubmitted(), maxSubmitted)
+	if running != 0 || submitted != 0 || u.Limits != nil {
+		u.Limits = &v1.UserLimits{Jobs: running, Submitted: submitted, Running: u.Limits.GetRunning()}
+	}
 }
 
 // sumOfLimits reports one kind of limit, and returns its sum. It returns 0 if an association is unlimited.
-func (im *importer) sumOfLimits(u *v1.User, associations []entry, key string) (sum int64) {
+func (im *importer) sumOfLimits(associations []entry, key string) (sum int64) {
 	var limits []setting
 	for _, e := range associations {
-		if s := e.get(key); isZero(s) {
-			im.reportZeroLimit(s, "user "+u.Name)
-		} else if s.key != "" && im.count(s) > 0 {
+		if s := e.get(key); s.key != "" && im.count(s) > 0 {
 			limits, sum = append(limits, s), sum+im.count(s)
 		}
 	}

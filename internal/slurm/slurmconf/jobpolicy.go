@@ -62,6 +62,13 @@ func (im *importer) importPrivateData(p *v1.JobPolicy, s setting) {
 	}
 }
 
+// reportVisibility reports that users see fewer jobs than under a Slurm without PrivateData=jobs.
+func (im *importer) reportVisibility(file string) {
+	if im.hasPartitions() && !slices.Contains(split(strings.ToLower(im.global("PrivateData").value)), "jobs") {
+		im.reportSkipped(setting{Place: Place{file, 1}, value: "no PrivateData=jobs"}, "users see the jobs of their own accounts, and not those of all")
+	}
+}
+
 // reportEnforcement reports a Slurm cluster that accepts jobs which its accounting does not allow. Runink accepts none.
 func (im *importer) reportEnforcement(file string) {
 	s := im.global("AccountingStorageEnforce")

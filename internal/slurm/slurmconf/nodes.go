@@ -147,10 +147,12 @@ func (n *nodeImporter) planLabels(hasTopology bool) {
 		wanted := n.labels[node.Name]
 		req := &v1.LabelNodeRequest{Name: node.Name, Set: maps.Clone(wanted)}
 		for _, key := range slices.Sorted(maps.Keys(node.Labels)) {
-			selectsPartition := slices.ContainsFunc(n.Site.Partitions, func(p *v1.Partition) bool { return p.Selector == key })
+			hasSelector := func(p *v1.Partition) bool { return p.Selector == key }
+			selectsPartition := slices.ContainsFunc(n.Site.Partitions, hasSelector) && !n.hasMoved(hasSelector)
 			isFromFiles := selectsPartition || wanted != nil && (job.IsNodeSetting(key) || hasTopology && topology.IsLabel(key))
 			if isFromFiles && wanted[key] == "" {
 				req.Remove = append(req.Remove, key)
+				n.reportSkipped(setting{Place: Place{n.conf[0][0].File, 1}, value: "node " + node.Name}, "it loses the label %s, because the files do not give it that", key)
 			}
 		}
 		maps.DeleteFunc(req.Set, func(key, value string) bool {

@@ -61,10 +61,15 @@ func (im *importer) hasMoved(matches func(*v1.Partition) bool) bool {
 
 func selectorOf(partition string) string { return "partition-" + partition }
 
-// importMovedPartition only adds nodes to a partition. Slurm's settings no longer describe it: they drain and hide what
-// is left of it there.
+// importMovedPartition only adds nodes and new sub-accounts to a partition. Slurm's settings no longer describe it: they
+// drain and hide what is left of it there.
 func (n *nodeImporter) importMovedPartition(e entry) {
-	n.reportSkipped(e[0], "it has moved, so it keeps its settings and only gains nodes; change it with `runink partition set`")
+	n.reportSkipped(e[0], "it has moved, so it keeps its settings and only gains nodes and sub-accounts; change it with `runink partition set`")
+	p := findOrAdd(&n.Site.Partitions, n.cluster.Site.GetPartitions(), &v1.Partition{Name: e[0].value})
+	p.Herds = n.withNewSubAccounts(p.Herds)
+	if p.Rules != nil {
+		p.Rules.DenyHerds = n.withNewSubAccounts(p.Rules.DenyHerds)
+	}
 	for _, s := range e[1:] {
 		if s.is("Nodes") {
 			n.addNodes(s, selectorOf(e[0].value))

@@ -64,7 +64,7 @@ func TestUnusualSites(t *testing.T) {
 	}{
 		"a moved partition only gains nodes": {
 			conf: "NodeName=n[1-2]\nPartitionName=gpu Nodes=n2 Hidden=YES State=DRAIN\nPartitionName=cpu Default=YES\nLicenses=a:4", cluster: moved,
-			want: []string{`"name":"n2","set":{"partition-gpu":"true"}`, `!"remove"`, `!"name":"gpu"`, `!"is_default"`, "it has moved", "each hand out"},
+			want: []string{`"name":"n2","set":{"partition-gpu":"true"}`, `!"remove"`, `{"name":"gpu","selector":"partition-gpu","is_default":true}`, `!"partition-cpu","is_default"`, "it has moved", "each hand out"},
 		},
 		"Slurm's default replaces one that was never Slurm's": {
 			conf: "PartitionName=cpu Default=YES", want: []string{`"partition-cpu","is_default"`},
@@ -104,7 +104,7 @@ func TestUnusualSites(t *testing.T) {
 		},
 		"limits of 0": {
 			conf: "PartitionName=p MaxNodes=0", dump: "QOS - 'hold':MaxJobsPerUser=0:MaxWallDurationPerJob=00:00:00\n" + lab + "User - 'ada':MaxJobs=0",
-			want: []string{`"differs","setting":"MaxNodes=0"`, `"differs","setting":"MaxJobsPerUser=0"`, `"differs","setting":"MaxWallDurationPerJob`, `"differs","setting":"MaxJobs=0"`},
+			want: []string{`"differs","setting":"MaxNodes=0"`, `"differs","setting":"MaxJobsPerUser=0"`, `"differs","setting":"MaxWallDurationPerJob`, "user ada is not added to herd lab", `!"users"`},
 		},
 		"large numbers": {
 			dump: "Parent - 'root'\nAccount - 'a':Fairshare=5000000:GrpTRESMins=cpu=6000000000\nAccount - 'b':Fairshare=100\nParent - 'b'\nUser - 'ada':Fairshare=100",

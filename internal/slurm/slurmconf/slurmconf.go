@@ -29,6 +29,8 @@ type Files struct {
 	Dumps         []string
 	Passwd, Group string // provide users and groups if NameService is nil
 	NameService   NameService
+	// Prune removes the users, memberships, job limits and budgets that a dump with users no longer has.
+	Prune bool
 }
 
 // Cluster describes the state of the cluster before the import.
@@ -44,6 +46,8 @@ type Cluster struct {
 type Plan struct {
 	Herds []string // herds that do not exist yet
 	Site  *v1.Site
+	// Deletions follow the update of the site.
+	Deletions []*v1.DeleteFromSiteRequest
 	// NodeLabels holds the labels of each node in the files, whether or not it has joined.
 	NodeLabels map[string]map[string]string
 	Labels     []*v1.LabelNodeRequest // what gives the cluster's nodes their NodeLabels
@@ -75,6 +79,7 @@ type Finding struct {
 type importer struct {
 	readFile func(string) ([]byte, error)
 	cluster  Cluster
+	prunes   bool
 	Plan
 	err error // the error for the first invalid value
 
@@ -96,7 +101,7 @@ type importer struct {
 func Translate(f Files, c Cluster) (*Plan, error) { return translate(os.ReadFile, f, c) }
 
 func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan, error) {
-	im := &importer{readFile: readFile, cluster: c, Plan: Plan{Site: &v1.Site{}}, names: f.NameService}
+	im := &importer{readFile: readFile, cluster: c, prunes: f.Prune, Plan: Plan{Site: &v1.Site{}}, names: f.NameService}
 	im.parents, im.herds, im.qosRules = map[string]string{}, map[string]string{}, map[string]qosRule{}
 	im.jobLimits = map[string]entry{}
 	if im.names == nil {
@@ -115,6 +120,9 @@ func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan
 	}
 	for _, file := range f.Dumps {
 		im.fail(im.readDump(file))
+	}
+	if f.Prune && !im.hasUsers() {
+		im.fail(errs.E(errs.Invalid, "", "there is nothing to prune by, because no dump has users").WithHint("pass the file from `sacctmgr dump`"))
 	}
 	if im.err != nil {
 		return nil, im.err

@@ -79,7 +79,7 @@ func consequence(s setting) string {
 	case s.is("JobCompType"):
 		return "no log or program is told of finished jobs; use sacct, or the hook /etc/runink/epilog"
 	case s.is("MaxJobCount"):
-		return "the queue has no such limit for the whole cluster; limit each user with `runink qos set --max-submitted`"
+		return "the queue has no such limit for the whole cluster; limit each user with `runink user set USER --max-submitted`"
 	case s.is("MaxStepCount", "MaxTasksPerNode"):
 		return "jobs that exceed this limit are accepted"
 	case s.is("PreemptMode"):

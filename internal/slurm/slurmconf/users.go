@@ -23,6 +23,7 @@ type userImporter struct {
 	limits       map[string][]entry           // by user, the job limits of each association
 	defaults     map[string]string            // the default herd, by user
 	sharesOf     map[string]string            // by user
+	unplanned    map[string]bool              // the users of the dump who cannot be imported, and keep their records
 }
 
 // lookUpUsers asks the name service about the users in the dumps. A user whom the cluster has under the dump's spelling
@@ -47,14 +48,18 @@ func (im *importer) lookUpUsers() {
 	}
 }
 
+func (im *importer) hasUsers() bool {
+	return slices.ContainsFunc(im.dump, func(e entry) bool { return e[0].is("User") })
+}
+
 // importUsers makes each user a member of the accounts under which the dump lists that user.
 func (im *importer) importUsers() {
-	if !slices.ContainsFunc(im.dump, func(e entry) bool { return e[0].is("User") }) {
+	if !im.hasUsers() {
 		return
 	}
 	x := &userImporter{
 		importer: im, byUID: map[uint32]string{}, associations: map[string][]*v1.Association{},
-		limits: map[string][]entry{}, defaults: map[string]string{}, sharesOf: map[string]string{},
+		limits: map[string][]entry{}, defaults: map[string]string{}, sharesOf: map[string]string{}, unplanned: map[string]bool{},
 	}
 	var gids []string
 	for _, u := range im.users {
@@ -74,6 +79,7 @@ func (im *importer) importUsers() {
 			x.importAssociation(e, account)
 		}
 	}
+	x.findLeftovers()
 	inUse := map[uint32]bool{}
 	for _, u := range im.Site.Users {
 		u.Herds, u.Access = withFirst(u.Herds, x.defaults[u.Name]), x.accessOf(u)
@@ -144,15 +150,21 @@ func (im *importer) partitionNamed(name string) string {
 }
 
 func (x *userImporter) importAssociation(e entry, account string) {
+	limits := inheritJobLimits(x.jobLimits[account], e)
+	if s, ok := blockingLimit(limits); ok {
+		x.reportImported(s, "user %s is not added to herd %s", e[0].value, x.herdOf(account))
+		return
+	}
 	u := x.planUser(e[0])
 	if u == nil {
+		x.unplanned[x.users[e[0].value].GetName()], x.unplanned[e[0].value] = true, true
 		return
 	}
 	if account == rootAccount {
 		x.addAccount(setting{e[0].Place, "Account", rootAccount}).Qos = x.requireAll(e[0], x.qosRules[rootAccount])
 	}
 	herd := x.herdOf(account)
-	x.limits[u.Name] = append(x.limits[u.Name], inheritJobLimits(x.jobLimits[account], e))
+	x.limits[u.Name] = append(x.limits[u.Name], limits)
 	if !slices.Contains(u.Herds, herd) {
 		u.Herds = append(u.Herds, herd)
 	}
@@ -202,7 +214,7 @@ func (x *userImporter) accessOf(u *v1.User) *v1.UserAccess {
 	imported := x.associations[u.Name]
 	access := &v1.UserAccess{}
 	for _, a := range u.Access.GetAssociations() {
-		if !slices.ContainsFunc(imported, func(b *v1.Association) bool { return b.Herd == a.Herd }) {
+		if slices.Contains(u.Herds, a.Herd) && !slices.ContainsFunc(imported, func(b *v1.Association) bool { return b.Herd == a.Herd }) {
 			access.Associations = append(access.Associations, a)
 		}
 	}

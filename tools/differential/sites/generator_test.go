@@ -18,6 +18,7 @@ type site struct {
 	accounts   []string // parents come before their children
 	qos        []string // besides normal
 	accounting []string // arguments of sacctmgr
+	changes    []string // the same, for after the partitions have moved
 	partitions []partition
 
 	defaultPartition int
@@ -62,7 +63,31 @@ func (g generator) site() *site {
 		s.partitions[i].settings += " Default=YES"
 	}
 	g.addAccounting(s)
+	g.addChanges(s)
 	return s
+}
+
+// addChanges adds what a site does between two imports. Slurm refuses to remove a user's first account.
+func (g generator) addChanges(s *site) {
+	s.accounting = append(s.accounting, "add account closed")
+	s.changes = []string{"add account late parent=" + g.pick(s.accounts...)}
+	for i := range s.users {
+		u := &s.users[i]
+		last := u.accounts[len(u.accounts)-1]
+		switch {
+		case i == 0:
+			s.changes = append(s.changes, "delete user "+u.name)
+		case i == 1:
+			s.changes = append(s.changes, "add user "+u.name+" account=late")
+			u.accounts = append(u.accounts, "late")
+		case i == 2:
+			s.accounting = append(s.accounting, "add user "+u.name+" account=closed")
+			u.accounts = append(u.accounts, "closed")
+		case len(u.accounts) > 1:
+			s.changes = append(s.changes, "delete user "+u.name+" account="+last)
+		}
+	}
+	s.changes = append(s.changes, "delete account closed")
 }
 
 // addAccounting adds the limits of the site's QOS, its accounts and its users.
@@ -91,10 +116,11 @@ func (g generator) addAccounting(s *site) {
 		s.users = append(s.users, u)
 		for k, account := range u.accounts {
 			command := fmt.Sprintf("add user %s account=%s", u.name, account)
-			if k == 0 || !g.oneIn(5) {
+			isGeneral := k == 0 || !g.oneIn(5)
+			if isGeneral {
 				s.accounting = append(s.accounting, command+g.pick("", "", qosChoice()))
 			}
-			if g.oneIn(3) {
+			if !isGeneral || g.oneIn(3) {
 				s.accounting = append(s.accounting, command+" partition="+s.partitions[g.IntN(len(s.partitions))].name+g.pick("", qosChoice()))
 			}
 		}

@@ -17,6 +17,8 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/slurmimport"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/slurm/job/plain"
 	"github.com/runink/runink/internal/slurm/slurmconf"
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/testcluster/inprocess"
@@ -47,7 +49,21 @@ func TestImportedSiteAdmitsTheSameJobs(t *testing.T) {
 
 func compare(t *testing.T, s *site, jobs []submission) {
 	slurm := startSlurm(t, s)
-	runink := importInto(t, slurm)
+	runink := startRunink(t)
+	runink.setSlurm(t, "")
+	for range 2 { // A repeated import must give the same result.
+		runink.importFrom(t, slurm)
+	}
+	compareAnswers(t, s, jobs, slurm, runink)
+
+	// With forwarding, the partitions that exist count as moved.
+	runink.setSlurm(t, "/usr/bin")
+	changeAccounting(t, slurm, s.changes)
+	runink.importFrom(t, slurm)
+	compareAnswers(t, s, jobs, slurm, runink)
+}
+
+func compareAnswers(t *testing.T, s *site, jobs []submission, slurm *servers.Slurm, runink cluster) {
 	accepted, otherCause, tooLarge := 0, 0, 0
 	for i, want := range slurmAnswers(t, slurm, jobs) {
 		x := jobs[i]
@@ -59,7 +75,7 @@ func compare(t *testing.T, s *site, jobs []submission) {
 		case !isAccepted(want) && strings.Contains(got, want):
 		case !isAccepted(want) && !isAccepted(got) && !isAboutAccess(want):
 			otherCause++ // A job may have several faults, and Slurm checks its size and features earlier.
-		case strings.Contains(want, "inactive or drain") && strings.Contains(got, "is not a member of account"):
+		case strings.Contains(want, "inactive or drain") && regexp.MustCompile(`is not a (member of account|user)`).MatchString(got):
 			otherCause++ // Both are true.
 		case isAccepted(want) && strings.Contains(got, "needs more cpu than QOS") && (s.mayAddCPUs(x) || strings.Contains(s.settingsOf(x.spec.Partition), "EXCLUSIVE")):
 			tooLarge++ // Slurm compares only the requested CPUs with the limit at submission.
@@ -69,7 +85,7 @@ func compare(t *testing.T, s *site, jobs []submission) {
 	}
 	t.Logf("%d jobs: %d accepted, %d rejected with another text, %d rejected only here because their allocation exceeds a QOS limit", len(jobs), accepted, otherCause, tooLarge)
 	if t.Failed() {
-		t.Log(strings.Join(s.accounting, "\n"))
+		t.Log(strings.Join(slices.Concat(s.accounting, s.changes), "\n"))
 	} else if accepted == 0 {
 		t.Error("no job was accepted, so the site tests nothing")
 	}
@@ -135,14 +151,19 @@ func startSlurm(t *testing.T, s *site) *servers.Slurm {
 	for _, p := range s.partitions {
 		appendTo(t, filepath.Join(slurm.Dir, "etc/slurm.conf"), "PartitionName="+p.name+" "+p.settings+"\n")
 	}
-	asRoot(t, slurm, "sacctmgr -i "+strings.Join(s.accounting, "\nsacctmgr -i ")+`
+	changeAccounting(t, slurm, s.accounting)
+	return slurm
+}
+
+// changeAccounting runs sacctmgr with each of the arguments, and writes new dumps.
+func changeAccounting(t *testing.T, slurm *servers.Slurm, commands []string) {
+	asRoot(t, slurm, "sacctmgr -i "+strings.Join(commands, "\nsacctmgr -i ")+`
 		scontrol reconfigure
 		for i in $(seq 600); do [ "$(sinfo -hNp all -t idle -r | wc -l)" = 3 ] && break; sleep 0.5; done
 		sacctmgr dump test file=cluster.cfg
 		sacctmgr --parsable2 show qos >qos.txt
 		scontrol show assoc_mgr >qos-usage.txt
 		sshare --all --parsable2 --format=Account,User,RawUsage,GrpTRESRaw >usage.txt`)
-	return slurm
 }
 
 // slurmAnswers returns, for each job, "using N processors in partition P" or the text of the error.
@@ -162,15 +183,19 @@ func slurmAnswers(t *testing.T, slurm *servers.Slurm, jobs []submission) (answer
 }
 
 // cluster is Runink, as its submit host n1 sees it.
-type cluster struct{ jobs v1.JobServiceClient }
+type cluster struct {
+	jobs v1.JobServiceClient
+	api  *apiclient.Client // for the operator
+}
 
-func importInto(t *testing.T, slurm *servers.Slurm) cluster {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
+}
+
+func startRunink(t *testing.T) cluster {
 	c, ctx := inprocess.OneNode(t), t.Context()
 	for _, name := range []string{"w1", "w2", "w3"} {
 		w := c.Worker(name, inprocess.NewLiveSet())
@@ -179,18 +204,24 @@ func importInto(t *testing.T, slurm *servers.Slurm) cluster {
 		c.WaitReady(name)
 	}
 	api := c.Operator()
-	must(inprocess.ErrOf(v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: &v1.Site{Mounts: []*v1.Mount{{Name: "home", Path: "/home"}}}})))
-	must(inprocess.ErrOf(v1.NewNodeServiceClient(api).Label(ctx, &v1.LabelNodeRequest{Name: "n1", Set: map[string]string{"submit-host": "true"}})))
+	must(t, inprocess.ErrOf(v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: &v1.Site{Mounts: []*v1.Mount{{Name: "home", Path: "/home"}}}})))
+	must(t, inprocess.ErrOf(v1.NewNodeServiceClient(api).Label(ctx, &v1.LabelNodeRequest{Name: "n1", Set: map[string]string{"submit-host": "true"}})))
+	return cluster{v1.NewJobServiceClient(c.AsNode(c.Nodes["n1"].NodeDir())), api}
+}
+
+func (c cluster) setSlurm(t *testing.T, forwardTo string) {
+	settings := &v1.SlurmSettings{ForwardTo: forwardTo, FirstJobId: plain.SuggestedFirstJobID}
+	must(t, inprocess.ErrOf(v1.NewSiteServiceClient(c.api).Put(t.Context(), &v1.PutSiteRequest{Site: &v1.Site{Slurm: settings}})))
+}
+
+func (c cluster) importFrom(t *testing.T, slurm *servers.Slurm) {
 	in := func(name string) string { return filepath.Join(slurm.Dir, name) }
-	for range 2 { // A repeated import must give the same result.
-		before, err := slurmimport.ReadCluster(ctx, api)
-		must(err)
-		dumps := []string{in("cluster.cfg"), in("qos.txt"), in("usage.txt"), in("qos-usage.txt")}
-		plan, err := slurmconf.Translate(slurmconf.Files{Conf: in("etc/slurm.conf"), Dumps: dumps, Passwd: in("passwd"), Group: in("group")}, before)
-		must(err)
-		must(slurmimport.Apply(ctx, api, plan))
-	}
-	return cluster{v1.NewJobServiceClient(c.AsNode(c.Nodes["n1"].NodeDir()))}
+	before, err := slurmimport.ReadCluster(t.Context(), c.api)
+	must(t, err)
+	dumps := []string{in("cluster.cfg"), in("qos.txt"), in("usage.txt"), in("qos-usage.txt")}
+	plan, err := slurmconf.Translate(slurmconf.Files{Conf: in("etc/slurm.conf"), Dumps: dumps, Passwd: in("passwd"), Group: in("group"), Prune: true}, before)
+	must(t, err)
+	must(t, slurmimport.Apply(t.Context(), c.api, plan))
 }
 
 // answer submits a held job, and describes the result like slurmAnswers.

@@ -62,6 +62,11 @@ func Apply(ctx context.Context, api *apiclient.Client, plan *slurmconf.Plan) err
 			return err
 		}
 	}
+	for _, req := range plan.Deletions {
+		if _, err := v1.NewSiteServiceClient(api).Delete(ctx, req); err != nil {
+			return err
+		}
+	}
 	for _, req := range plan.Labels {
 		if _, err := v1.NewNodeServiceClient(api).Label(ctx, req); err != nil {
 			return err
