@@ -62,6 +62,8 @@ func TestExportDiffApply(t *testing.T) {
 		commandCase{"cluster apply " + file + " --expect " + id[1], 0, `^change site.qos long name: long - class: - tier: 2 - max_time_seconds: 2d \+ max_time_seconds: 3d applied 1 change$`},
 		commandCase{"licence put matlab --count 1", 0, ""},
 		commandCase{"cluster diff " + file, 0, "^no changes notice: --prune would delete 1 of site.licences: matlab$"},
+		commandCase{"node label n1 rack=a", 0, ""},
+		commandCase{"cluster diff " + file, 0, "--prune would delete 1 of node_labels: n1/rack"},
 		commandCase{"cluster export --only site.nothing", clibase.ExitUsage, "unknown section"},
 	)
 	if _, _, status := c.run("cluster", "diff", "--prune", file); status != clibase.ExitDifferent {

@@ -61,7 +61,7 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 			if err := putSite(c.Context(), api, s); err != nil {
 				return err
 			}
-			if err := readStoredPartitions(c.Context(), api, s.Partitions); err != nil {
+			if err := readStored(c.Context(), api, s); err != nil {
 				return err
 			}
 			return emit(c, s, func(w io.Writer) { k.table(w, s) })
@@ -114,23 +114,30 @@ func keepForwarding(c *cobra.Command, api *apiclient.Client, s *v1.Site) error {
 		return nil
 	}
 	stored := slices.Clone(s.Partitions)
-	err := readStoredPartitions(c.Context(), api, stored)
+	err := readStored(c.Context(), api, &v1.Site{Partitions: stored})
 	s.Partitions[0].Forward = stored[0].Forward
 	return err
 }
 
-// readStoredPartitions replaces partitions with the stored ones, which have the settings that a request may omit.
-func readStoredPartitions(ctx context.Context, api *apiclient.Client, partitions []*v1.Partition) error {
-	if len(partitions) == 0 {
+// readStored replaces the records of s with the stored ones, which have the settings that a request may omit.
+func readStored(ctx context.Context, api *apiclient.Client, s *v1.Site) error {
+	if len(s.Partitions)+len(s.Accounts)+len(s.Users)+len(s.Qos) == 0 {
 		return nil
 	}
 	stored, err := v1.NewSiteServiceClient(api).Get(ctx, &v1.GetSiteRequest{})
-	for _, s := range stored.GetPartitions() {
-		if i := slices.IndexFunc(partitions, func(p *v1.Partition) bool { return p.Name == s.Name }); i >= 0 {
-			partitions[i] = s
+	replaceByName(s.Partitions, stored.GetPartitions())
+	replaceByName(s.Accounts, stored.GetAccounts())
+	replaceByName(s.Users, stored.GetUsers())
+	replaceByName(s.Qos, stored.GetQos())
+	return err
+}
+
+func replaceByName[T interface{ GetName() string }](records, replacements []T) {
+	for i, r := range records {
+		if at := slices.IndexFunc(replacements, func(other T) bool { return other.GetName() == r.GetName() }); at >= 0 {
+			records[i] = replacements[at]
 		}
 	}
-	return err
 }
 
 func newUserCmd() *cobra.Command {

@@ -35,6 +35,7 @@ type release struct {
 	resizesOneRow       bool // scontrol update NumNodes refuses an array that has several rows
 	ctldOnlyReports     bool // scancel --ctld succeeds even if it has reported a rejection
 	signalOnlyInSteps   bool // in the JSON of the accounting, only the steps of a stopped job have its signal
+	namesCluster        bool // with --clusters, squeue and sinfo print the cluster's name above the titles
 	onlyWeightedFactors bool // sprio omits the factors whose weight is 0
 
 	sinfoFormats       sinfoFormats
@@ -75,6 +76,7 @@ func release2411() release {
 	r.emptyPartitions, r.signalOnlyInSteps, r.nodesCheckDir, r.onlyWeightedFactors = true, true, true, true
 	r.hideCancelsDetails, r.ctldOnlyReports, r.allocationKeepsDir, r.resizesOneRow = true, true, true, true
 	r.lastUserCounts = true
+	r.namesCluster = true
 	r.licenceFormat = "LicenseName=%s\n    Total=%d Used=%d Free=%d Reserved=0 Remote=no\n"
 	r.sinfoFormats, r.allocationName = sinfoFormats2411(r.sinfoFormats), "interactive"
 	r.jobRecord, r.stepRecord, r.nodeRecord, r.partitionRecord = jobRecord2411, stepRecord2411, nodeRecord2411, partitionRecord2411

@@ -211,7 +211,9 @@ func (p *process) showPartitions(ctx context.Context, o *options, name string) e
 	if err != nil {
 		return err
 	}
-	matching := slices.DeleteFunc(site.Partitions, func(x *v1.PartitionNodes) bool { return name != "" && x.Partition.Name != name })
+	matching := slices.DeleteFunc(site.Partitions, func(x *v1.PartitionNodes) bool {
+		return name != "" && x.Partition.Name != name || name == "" && x.Hidden && !o.Has("all")
+	})
 	if name != "" && len(matching) == 0 && !p.usesCurrentSchema(o) {
 		return cmdline.Invalid("Partition %s not found", name).WithHint("run `sinfo` to list the partitions")
 	}

@@ -168,6 +168,9 @@ func printTable[T any](p *process, o *options, columns []column[T], rows []T) {
 		if o.Has("long") {
 			fmt.Fprintln(p.Stdout, p.Now.Format("Mon Jan 02 15:04:05 2006"))
 		}
+		if o.Has("clusters") && p.release().namesCluster && p.Name != "sprio" {
+			fmt.Fprintln(p.Stdout, "CLUSTER:", p.Cluster)
+		}
 		line(func(c column[T]) string {
 			if c.overflow {
 				return c.pad(c.header, "")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -37,10 +38,19 @@ func herdSetting() setting {
 			return resp.GetHerds(), err
 		}),
 		put:        putHerd,
-		remove:     removeWith(v1.HerdServiceServer.Delete),
+		remove:     removeHerd,
 		narrows:    func(old, record proto.Message) bool { return len(deniedEgress(old, record)) > 0 },
 		standalone: true,
 	}
+}
+
+// removeHerd replaces a hint that names a flag of another command.
+func removeHerd(ctx context.Context, w *workspace, old proto.Message) error {
+	err := removeWith(v1.HerdServiceServer.Delete)(ctx, w, old)
+	if hint := errs.HintOf(err); strings.Contains(hint, "--runs") {
+		return errs.E(errs.KindOf(err), "", "%s", err).WithHint("%s", strings.Replace(hint, "--runs", "`runink herd delete "+old.(*v1.Herd).Name+" --runs`", 1))
+	}
+	return err
 }
 
 func putHerd(ctx context.Context, w *workspace, old, record proto.Message) error {

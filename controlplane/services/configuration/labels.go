@@ -20,7 +20,7 @@ import (
 // labelSetting has one record for each node that has labels. A configuration groups the nodes instead.
 func labelSetting() setting {
 	return setting{
-		key: []protoreflect.Name{"nodes"}, read: readLabels, put: putLabels, expand: expandLabels, compact: compactLabels, merge: mergeLabels,
+		key: []protoreflect.Name{"nodes"}, read: readLabels, put: putLabels, expand: expandLabels, compact: compactLabels, merge: mergeLabels, items: labelItems,
 		remove: func(ctx context.Context, w *workspace, old proto.Message) error {
 			return putLabels(ctx, w, old, &v1.NodeLabels{Nodes: old.(*v1.NodeLabels).Nodes})
 		},
@@ -127,4 +127,19 @@ func compactLabels(records []proto.Message) (groups []proto.Message) {
 func compareHosts(a, b string) int {
 	const digits = "0123456789"
 	return cmp.Or(cmp.Compare(strings.TrimRight(a, digits), strings.TrimRight(b, digits)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
+}
+
+// labelItems returns NODE/LABEL for each label of a group, or nothing if its host list is invalid.
+func labelItems(record proto.Message) (items []string) {
+	group := record.(*v1.NodeLabels)
+	nodes, err := notation.ExpandHosts(group.Nodes)
+	if err != nil {
+		return nil
+	}
+	for _, node := range nodes {
+		for _, key := range slices.Sorted(maps.Keys(group.Labels)) {
+			items = append(items, node+"/"+key)
+		}
+	}
+	return items
 }

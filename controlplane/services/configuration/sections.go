@@ -111,16 +111,22 @@ func (s Section) NameOf(record proto.Message) string {
 // Missing returns the names of the section's records in current that wanted lacks, and that pruning would delete. It
 // ignores node labels, which have no fixed grouping.
 func (s Section) Missing(current, wanted *v1.Configuration) (names []string) {
-	if s.remove == nil || s.compact != nil || !s.Field.IsList() {
+	if s.remove == nil || !s.Field.IsList() {
 		return nil
 	}
 	kept := map[string]bool{}
-	for _, record := range s.Records(wanted) {
-		kept[s.NameOf(record)] = true
+	for _, name := range s.itemsOf(wanted) {
+		kept[name] = true
 	}
-	for _, record := range s.Records(current) {
-		if name := s.NameOf(record); !kept[name] {
-			names = append(names, name)
+	return slices.DeleteFunc(s.itemsOf(current), func(name string) bool { return kept[name] })
+}
+
+func (s Section) itemsOf(c *v1.Configuration) (names []string) {
+	for _, record := range s.Records(c) {
+		if s.items != nil {
+			names = append(names, s.items(record)...)
+		} else {
+			names = append(names, s.NameOf(record))
 		}
 	}
 	return names

@@ -22,6 +22,8 @@ type setting struct {
 	// expand turns the records of a request into the form that read returns, and compact is its inverse.
 	expand  func(context.Context, *workspace, []entry) ([]entry, error)
 	compact func([]proto.Message) []proto.Message
+	// items names what pruning can delete from a compact record. It is required with compact.
+	items func(proto.Message) []string
 	// merge adds to record the parts of old that only pruning may delete.
 	merge func(old, record proto.Message)
 	// narrows reports whether a replacement removes something on which other records may depend.

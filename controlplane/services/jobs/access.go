@@ -34,17 +34,18 @@ func (r *record) checkAccess(v *siteView, p *v1.Partition, account *v1.JobAccoun
 	} else if err != nil {
 		return q, err
 	}
+	name := cmp.Or(account.GetNames().GetSlurm(), r.Spec.Herd)
 	association, allowed := site.AssociationOf(u, r.Spec.Herd, p.Name)
 	if !allowed {
-		return q, errs.E(errs.Denied, invalidAccount, "user %s may not use account %s in partition %s", r.User, r.Spec.Herd, p.Name).WithHint("choose another partition or account")
+		return q, errs.E(errs.Denied, invalidAccount, "user %s may not use account %s in partition %s", r.User, name, p.Name).WithHint("choose another partition or account")
 	}
 	if len(association.GetQos()) > 0 {
 		account = &v1.JobAccount{Qos: association.Qos}
 	}
-	if q.own, err = site.QOSOfAccount(v, account, r.Spec.Herd, r.Spec.Qos); err != nil {
+	if q.own, err = site.QOSOfAccount(v, account, name, r.Spec.Qos); err != nil {
 		return q, errs.Wrap(invalidQOS, err)
 	}
-	if err := cmp.Or(checkQOS(p, cmp.Or(q.own.GetName(), defaultQOS)), r.checkSubmitter(v, p, u), checkHerd(p, r.Spec.Herd)); err != nil {
+	if err := cmp.Or(checkQOS(p, cmp.Or(q.own.GetName(), defaultQOS)), r.checkSubmitter(v, p, u), checkHerd(v, p, r.Spec.Herd, name)); err != nil {
 		return q, err
 	}
 	if name := p.Rules.GetQos(); name != "" && name != q.own.GetName() {
@@ -71,15 +72,16 @@ func (r *record) checkSubmitter(v *siteView, p *v1.Partition, u *v1.User) error 
 	return nil
 }
 
-func checkHerd(p *v1.Partition, herd string) error {
+func checkHerd(r barn.Reader, p *v1.Partition, herd, account string) error {
 	if site.AdmitsHerd(p, herd) {
 		return nil
 	}
-	err := errs.E(errs.Denied, invalidAccount, "account %s may not use partition %s", herd, p.Name)
+	refusal := errs.E(errs.Denied, invalidAccount, "account %s may not use partition %s", account, p.Name)
 	if len(p.Herds) == 0 {
-		return err.WithHint("choose another partition or account")
+		return refusal.WithHint("choose another partition or account")
 	}
-	return err.WithHint("choose another partition, or one of the accounts %s", strings.Join(p.Herds, ", "))
+	admitted, err := listAccounts(r, p.Herds)
+	return cmp.Or[error](err, refusal.WithHint("choose another partition, or one of the accounts %s", admitted))
 }
 
 func checkQOS(p *v1.Partition, name string) error {

@@ -189,11 +189,11 @@ func (q *jobQueue) expectRunsSeen(conn grpc.ClientConnInterface, want int, ids [
 	}
 }
 
-// addGPUWorkers adds the nodes g1, g2 and so on, each with four CPUs and two A100 of the given model.
-func (q *jobQueue) addGPUWorkers(models ...string) {
-	for i, model := range models {
+// addGPUWorkers adds the nodes g1, g2 and so on, each with four CPUs and A100 of the listed models.
+func (q *jobQueue) addGPUWorkers(nodes ...[]string) {
+	for i, models := range nodes {
 		w := q.Worker(fmt.Sprint("g", i+1), inprocess.NewLiveSet())
-		w.Capacity.MilliCpu, w.Jobs, w.GPUs, w.GPUModels = 3600, true, []string{"a100", "a100"}, []string{model, model}
+		w.Capacity.MilliCpu, w.Jobs, w.GPUs, w.GPUModels = 3600, true, slices.Repeat([]string{"a100"}, len(models)), models
 		w.Work = func(ctx context.Context, _ *v1.SliceAssignment) inprocess.Exit {
 			<-ctx.Done()
 			return inprocess.Success(nil)
@@ -206,10 +206,28 @@ func (q *jobQueue) addGPUWorkers(models ...string) {
 	q.putSite(s)
 }
 
+func TestGPUsOfUnequalNodes(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	q := newJobQueue(t)
+	q.addGPUWorkers(slices.Repeat([]string{"a100_40gb"}, 8), slices.Repeat([]string{"a100_40gb"}, 2), []string{"a100_40gb"})
+	for _, c := range []struct {
+		gpus  int64
+		nodes int32
+		want  string
+	}{{4, 2, "g1:1/1/64/2 g2:1/1/64/2"}, {10, 2, "g1:1/1/64/8 g2:1/1/64/2"}, {11, 3, "g1:1/1/64/8 g2:1/1/64/2 g3:1/1/64/1"}} {
+		id := q.sbatch(&v1.JobSpec{PerJob: map[string]int64{"gpu": c.gpus}, Nodes: c.nodes})
+		q.expectShares(id, "RUNNING", c.want)
+		q.must(q.change(ada, "cancel", id, ""))
+		q.waitState(id, "CANCELLED")
+	}
+	q.expectRejected("the job needs 2 nodes", &v1.JobSpec{PerJob: map[string]int64{"gpu": 11}, Nodes: 2})
+}
+
 func TestGPUs(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	q := newJobQueue(t)
-	q.addGPUWorkers("a100_40gb", "a100_80gb", "a100_80gb")
+	small, large := []string{"a100_40gb", "a100_40gb"}, []string{"a100_80gb", "a100_80gb"}
+	q.addGPUWorkers(small, large, large)
 	gpus := func(name string, count int64) map[string]int64 { return map[string]int64{name: count} }
 	runsAs := func(spec *v1.JobSpec, want string) {
 		q.T.Helper()

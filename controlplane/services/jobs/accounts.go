@@ -22,13 +22,24 @@ func chooseHerd(r barn.Reader, u *v1.User, spec *v1.JobSpec) error {
 	if spec.Herd = cmp.Or(spec.Herd, herds[0]); slices.Contains(herds, spec.Herd) {
 		return nil
 	}
+	return notAMember(r, u.Name, spec.Herd, herds)
+}
+
+func notAMember(r barn.Reader, user, herd string, own []string) error {
+	account, nameErr := site.AccountName(r, herd)
+	choices, err := listAccounts(r, own)
+	return cmp.Or[error](nameErr, err, errs.E(errs.Denied, invalidAccount, "user %s is not a member of account %q", user, account).WithHint("use one of: %s", choices))
+}
+
+// listAccounts returns the names that the Slurm commands have for herds, for a message.
+func listAccounts(r barn.Reader, herds []string) (_ string, err error) {
+	names := make([]string, len(herds))
 	for i, herd := range herds {
-		var err error
-		if herds[i], err = site.AccountName(r, herd); err != nil {
-			return err
+		if names[i], err = site.AccountName(r, herd); err != nil {
+			return "", err
 		}
 	}
-	return errs.E(errs.Denied, invalidAccount, "user %s is not a member of account %q", u.Name, spec.Herd).WithHint("use one of: %s", strings.Join(herds, ", "))
+	return strings.Join(names, ", "), nil
 }
 
 // herdAfter returns the herd that a job has after an update.

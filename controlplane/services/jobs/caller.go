@@ -163,6 +163,9 @@ func usersRule() service.Rule {
 // viewAndUser is like viewAndCaller, for calls that run code. An operator also acts as the user of its login.
 func (s *server) viewAndUser(ctx context.Context, uid uint32) (barn.View, caller, error) {
 	v, who, err := s.viewAndCaller(ctx, uid)
+	if errors.Is(err, site.ErrNotAUser) {
+		err = errs.Wrap(invalidAccount, err)
+	}
 	if err != nil || who.user != nil {
 		return v, who, err
 	}

@@ -29,7 +29,9 @@ func TestBesideSlurm(t *testing.T) {
 		t.Errorf("got %v and %v, want only the partition batch", site, err)
 	}
 
-	q.putSite(&v1.Site{Slurm: &v1.SlurmSettings{}})
+	q.expectError(q.tryPutSite(&v1.Site{Slurm: &v1.SlurmSettings{}}), "Slurm still runs the jobs of partition old")
+	forward.Partitions[0].Forward = false
+	q.putSite(&v1.Site{Slurm: &v1.SlurmSettings{}, Partitions: forward.Partitions})
 	q.expectRejected("Requested node configuration is not available", &v1.JobSpec{Partition: "old"})
 	if id := q.sbatch(&v1.JobSpec{}); id != first+1 {
 		t.Errorf("after the settings were reset, a job has ID %d, want %d", id, first+1)

@@ -58,7 +58,10 @@ func (z *sizer) gathering(limit int) *scheduler.Division {
 	gpus := int64(job.GPUs(spec.PerJob))
 	minNodes, nodeLimit := z.nodeRange()
 	nodeLimit = min(nodeLimit, limit, int(gpus), int(cmp.Or(spec.Tasks, maxNodes)))
-	if len(spec.PerJob)-len(licences) != 1 || nodeLimit <= minNodes || gpus > job.MaxTasks || spec.TasksPerNode > 0 || z.wantsWholeNodes() {
+	if len(spec.PerJob)-len(licences) != 1 || nodeLimit < max(2, minNodes) || gpus > job.MaxTasks || spec.TasksPerNode > 0 || z.wantsWholeNodes() {
+		return nil
+	}
+	if nodeLimit == minNodes && z.check(z.divide(minNodes)) == nil { // Scripts for a fixed number of nodes often assume equal shares.
 		return nil
 	}
 	tasksPerGPU := (int64(spec.Tasks) + gpus - 1) / gpus

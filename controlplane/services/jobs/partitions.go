@@ -87,7 +87,7 @@ func addAllUsers(v barn.View, out *v1.ListPartitionsResponse) error {
 	all, err := site.Read(v)
 	out.Accounts, out.Qos = all.GetAccounts(), all.GetQos()
 	for _, u := range all.GetUsers() {
-		out.Users = append(out.Users, &v1.User{Name: u.Name, Herds: u.Herds, Shares: u.Shares, Limits: u.Limits})
+		out.Users = append(out.Users, &v1.User{Name: u.Name, Herds: u.Herds, Shares: u.Shares, Limits: u.Limits, Access: u.Access})
 	}
 	return err
 }

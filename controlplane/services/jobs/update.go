@@ -148,7 +148,7 @@ func (r *record) checkNewHerd(v barn.View, spec *v1.JobSpec) error {
 	case err != nil:
 		return err
 	case !owner.canSeeJob(spec.Herd, r.ID) || slices.Contains(u.Directory.GetLapsed(), spec.Herd):
-		return errs.E(errs.Denied, invalidAccount, "user %s is not a member of account %q", r.User, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
+		return notAMember(v, r.User, spec.Herd, u.Herds)
 	case r.Ran:
 		return errs.E(errs.Conflict, "", "job %d has already run, so its account cannot be changed", r.ID).WithHint("cancel the job and submit it again")
 	}

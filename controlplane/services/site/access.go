@@ -45,7 +45,12 @@ func checkQOSReferences(r barn.Reader, s *v1.Site) error {
 func qosReferences(s *v1.Site) iter.Seq2[string, []string] {
 	return func(yield func(string, []string) bool) {
 		for _, p := range s.Partitions {
-			if name := p.Rules.GetQos(); name != "" && !yield("partition "+p.Name, []string{name}) {
+			// A misspelt name among the denied ones would open the partition. Every job without a QOS has "normal".
+			names := slices.DeleteFunc(slices.Clone(p.Rules.GetDenyQos()), func(name string) bool { return name == "normal" })
+			if name := p.Rules.GetQos(); name != "" {
+				names = append(names, name)
+			}
+			if !yield("partition "+p.Name, names) {
 				return
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Tables that hold the scheduling rules.
@@ -215,7 +216,11 @@ func putReservation(tx *barn.Tx, now time.Time, r *v1.Reservation) error {
 func checkQOSUnused(tx *barn.Tx, name string) error {
 	all, err := accounts.List(tx, "")
 	if i := slices.IndexFunc(all, func(a *v1.JobAccount) bool { return slices.Contains(a.Qos, name) }); i >= 0 {
-		return errs.E(errs.Conflict, "delete qos", "account %s still uses QOS %s", all[i].Name, name).WithHint("remove the QOS from the account with `runink job-account put %s`", all[i].Name)
+		command := "put " + all[i].Name // Replicas of release 0.4 store this text.
+		if tx.Has(feature.SlurmSites) {
+			command = "set " + all[i].Name + " --qos"
+		}
+		return errs.E(errs.Conflict, "delete qos", "account %s still uses QOS %s", all[i].Name, name).WithHint("remove the QOS from the account with `runink job-account %s`", command)
 	}
 	return err
 }

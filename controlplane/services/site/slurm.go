@@ -24,13 +24,31 @@ func putSlurmSettings(tx *barn.Tx, s *v1.SlurmSettings) error {
 	if s == nil {
 		return nil
 	}
-	if s.ForwardTo != "" {
-		if err := checkDistinctIDs(tx, s); err != nil {
-			return err
-		}
+	check := checkDistinctIDs
+	if s.ForwardTo == "" {
+		check = checkAllHaveMoved
+	}
+	if err := check(tx, s); err != nil {
+		return err
 	}
 	tx.Audit(map[string]string{"slurm": fmt.Sprintf("release %q, first job ID %d, forward to %q", s.Release, s.FirstJobId, s.ForwardTo)})
 	return slurmSettings.Put(tx, "", s)
+}
+
+// checkAllHaveMoved refuses to end forwarding while users still need it to reach their jobs in Slurm.
+func checkAllHaveMoved(tx *barn.Tx, _ *v1.SlurmSettings) error {
+	current, err := SlurmSettings(tx)
+	if err != nil {
+		return err
+	}
+	all, err := Partitions(tx)
+	for _, p := range all {
+		if Forwards(current, p) {
+			return errs.E(errs.Conflict, "put the Slurm settings", "Slurm still runs the jobs of partition %s", p.Name).
+				WithField("forward_to").WithHint("move the partition first, or run `runink partition delete %s`", p.Name)
+		}
+	}
+	return err
 }
 
 // checkDistinctIDs ensures that a job's ID tells the commands which system has the job.

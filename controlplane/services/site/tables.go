@@ -2,6 +2,7 @@ package site
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -25,6 +26,9 @@ const (
 
 func uidKey(uid uint32) string { return strconv.FormatUint(uint64(uid), 10) }
 
+// ErrNotAUser is the cause of the error for a uid that is not registered.
+var ErrNotAUser = errors.New("not a user of this cluster")
+
 // User returns the user with the given uid.
 //
 // Errors: Denied if there is no such user.
@@ -36,7 +40,7 @@ func User(r barn.Reader, uid uint32) (*v1.User, error) {
 	case uid == 0:
 		return nil, errs.E(errs.Denied, "", "root cannot run jobs").WithHint("run the command as an ordinary user; root may only view and modify jobs, from a submit host")
 	case !ok:
-		return nil, errs.E(errs.Denied, "", "uid %d is not a user of this cluster", uid).WithHint("ask an operator to add the user with `runink user put`")
+		return nil, errs.E(errs.Denied, "", "uid %d is %w", uid, ErrNotAUser).WithHint("ask an operator to add the user with `runink user put`")
 	}
 	u, _, err := users.Get(r, name)
 	return u, err

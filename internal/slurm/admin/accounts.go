@@ -28,6 +28,11 @@ func herdNamer(s *v1.Site) func(string) string {
 	}
 }
 
+// accountOf is the inverse of herdNamer.
+func accountOf(s *v1.Site, herd string) string {
+	return cmp.Or(named(s.Accounts, herd).GetNames().GetSlurm(), herd)
+}
+
 func (c *Command) addAccount(ctx context.Context, config *v1.Configuration, name string, r request) (bool, error) {
 	herd := herdNamer(config.Site)(name)
 	if a := named(config.Site.Accounts, herd); a != nil {
@@ -142,8 +147,8 @@ func leaveHerds(s *v1.Site, u *v1.User, herds []string) (bool, error) {
 	case len(remaining) == 0:
 		s.Users = withoutNamed(s.Users, u.Name)
 	case remaining[0] != u.Herds[0]:
-		return false, cmdline.Invalid("%s is the default account of user %s", u.Herds[0], u.Name).
-			WithHint("first run sacctmgr modify user %s set DefaultAccount=%s", u.Name, remaining[0])
+		return false, cmdline.Invalid("%s is the default account of user %s", accountOf(s, u.Herds[0]), u.Name).
+			WithHint("first run sacctmgr modify user %s set DefaultAccount=%s", u.Name, accountOf(s, remaining[0]))
 	}
 	for _, herd := range herds {
 		s.Budgets = withoutNamed(s.Budgets, job.BudgetName(herd, u.Name))

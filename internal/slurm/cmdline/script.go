@@ -58,7 +58,7 @@ func (p *Process) noteForeignDirectives(name, script string) {
 		case words[0][0] != '#':
 			return
 		case words[0] == "#PBS" || words[0] == "#BSUB":
-			p.Notice("%s:%d: Runink does not support #PBS and #BSUB lines, so the job gets none of their options; rewrite them as #SBATCH lines, or pass --ignore-pbs", name, i+1)
+			p.Notice("%s:%d: Runink does not support #PBS and #BSUB lines, so the job may lack their options; rewrite them as #SBATCH lines, or pass --ignore-pbs", name, i+1)
 			return
 		}
 	}

@@ -26,7 +26,7 @@ type result struct {
 // isNotFound reports whether the command failed because its system lacks a name. The exit code does not tell.
 func (r *result) isNotFound() bool {
 	text := strings.ToLower(r.stdout.String() + r.stderr.String())
-	phrases := []string{"not found", "invalid job id", "reservation is invalid", "does not exist", "no job"}
+	phrases := []string{"not found", "invalid job id", "invalid partition name", "reservation is invalid", "does not exist", "no job"}
 	return r.code != 0 && slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(text, phrase) })
 }
 
@@ -36,7 +36,7 @@ func (v *Invocation) runBoth(ctx context.Context, r route) int {
 	rows := v.takeOverFormat(&r)
 	var ours, theirs result
 	v.runRunink(ctx, r.runink, &ours)
-	if ours.code != 0 && !r.either {
+	if ours.code != 0 && (!r.either || r.isOneChange && !ours.isNotFound()) {
 		return v.runSlurmAlone(ctx, original, &ours)
 	}
 	theirs.code = v.runSlurm(ctx, r.slurm, &theirs.stdout, &theirs.stderr)
@@ -59,7 +59,7 @@ func (v *Invocation) runBoth(ctx context.Context, r route) int {
 		return 1
 	}
 	if r.isOneChange && theirs.code != 0 {
-		fmt.Fprintf(v.Stderr, "%s: notice: Runink has made the change for its nodes\n", v.Name)
+		fmt.Fprintf(v.Stderr, "%s: notice: Runink has made its part of the change\n", v.Name)
 	}
 	return max(ours.code, theirs.code)
 }
@@ -75,7 +75,7 @@ func (v *Invocation) runSlurmAlone(ctx context.Context, r route, ours *result) i
 		return ours.code
 	}
 	code := v.runSlurm(ctx, r.slurm, unbuffered{v.Stdout}, v.Stderr)
-	if code == 0 && ours.code != 0 {
+	if code == 0 && ours.code != 0 && slices.Equal(r.runink, r.slurm) { // Otherwise the error names its jobs or nodes.
 		v.Notice("the result covers only Slurm's partitions")
 	}
 	return max(code, ours.code)

@@ -199,7 +199,7 @@ func (v *Invocation) routeByName(ctx context.Context) (route, error) {
 	switch {
 	case !canReachSlurm():
 	case v.changesAccounts():
-		v.Notice("this changes only Slurm's accounts; for Runink's partitions, dump them and run `runink import-slurm` again")
+		v.Notice("this changes only Slurm's accounts; for Runink's partitions, dump them and run `runink import-slurm --prune` again")
 	default:
 		v.noticeOnTerminal("this command covers only Slurm's partitions; set %s=no for Runink's", Variable)
 	}

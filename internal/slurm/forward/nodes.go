@@ -46,11 +46,30 @@ func (v *Invocation) routeNodes(ctx context.Context, w cmdline.Word) (route, err
 	return v.split([]list{{word: w, items: nodes}}, func(name string) bool { return own[name] }), nil
 }
 
+// onlySlurmsNodes returns the arguments with the nodes that have not moved in place of the word ALL, or nil if there are none.
+func (v *Invocation) onlySlurmsNodes(ctx context.Context, all cmdline.Word) ([]string, error) {
+	own, err := v.ownNodes(ctx)
+	if err != nil || len(own) == 0 {
+		return v.Args, err
+	}
+	hosts, err := v.askSlurm(ctx, "sinfo", "--all", "--noheader", "--format=%N")
+	if err != nil {
+		return nil, errs.Wrap("ask Slurm for its nodes", err)
+	}
+	nodes, err := notation.ExpandHosts(strings.TrimSpace(hosts))
+	if nodes = slices.DeleteFunc(nodes, func(name string) bool { return own[name] }); err != nil || len(nodes) == 0 {
+		return nil, err
+	}
+	args := slices.Clone(v.Args)
+	args[all.Index] = strings.TrimSuffix(args[all.Index], all.Value) + notation.CompressHosts(nodes)
+	return args, nil
+}
+
 // routeSinfo asks Slurm only about the nodes that it still runs. If a question fails here, it fails again in the
 // listing, which reports the failure.
 func (v *Invocation) routeSinfo(ctx context.Context) route {
 	r := v.toBoth()
-	if v.line.Has("reservation") || v.settings.Stale || v.namesOtherClusters() || !canReachSlurm() {
+	if v.line.Has("reservation") || v.settings.Stale || !canReachSlurm() || v.namesOtherClusters() && !v.isAllOfOne(ctx) {
 		return r
 	}
 	own, err := v.ownNodes(ctx)
@@ -66,6 +85,17 @@ func (v *Invocation) routeSinfo(ctx context.Context) route {
 	}
 	r.slurm = v.withoutNodes(partitions, own)
 	return r
+}
+
+// isAllOfOne reports whether the command has --clusters=all, and Slurm's database has only one cluster.
+func (v *Invocation) isAllOfOne(ctx context.Context) bool {
+	cmd, err := v.slurmCommand(ctx, "sacctmgr", "--noheader", "--parsable2", "list", "clusters", "format=cluster")
+	if err != nil || v.line.Text("clusters") != "all" {
+		return false
+	}
+	cmd.Stdin, cmd.Stderr = nil, nil
+	names, err := cmd.Output()
+	return err == nil && len(strings.Fields(string(names))) == 1
 }
 
 // partition is a partition of Slurm.

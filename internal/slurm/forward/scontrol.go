@@ -141,11 +141,17 @@ func (v *Invocation) routeChange(ctx context.Context, creates bool, words []cmdl
 	if _, ok := find("jobname"); ok {
 		return v.toEither(), nil
 	}
+	isDefault, _ := find("default")
 	switch {
+	case hasPartition && !creates && !isReservation && abbreviates(isDefault.Value, "yes"):
+		return v.routeNewDefault(partition.Value), nil
 	case hasPartition && !(isReservation && hasNodes && !strings.EqualFold(nodes.Value, "all")):
 		return v.split([]list{listOf(partition)}, v.isOwnPartition), nil
 	case hasNodes:
 		r, err := v.routeNodes(ctx, nodes)
+		if strings.EqualFold(nodes.Value, "all") {
+			r.slurm, err = v.onlySlurmsNodes(ctx, nodes)
+		}
 		r.isOneChange = true
 		return r, err
 	case isReservation && !creates:
@@ -154,6 +160,19 @@ func (v *Invocation) routeChange(ctx context.Context, creates bool, words []cmdl
 		return v.toRunink(), nil
 	}
 	return v.toSlurm(), nil
+}
+
+// routeNewDefault handles an update that makes a partition the default. The other system learns that too, if it has a
+// copy of the partition, because it would otherwise keep a default of its own.
+func (v *Invocation) routeNewDefault(name string) route {
+	r := route{runink: v.Args, slurm: v.Args, either: true, isOneChange: true}
+	other := []string{"update", "PartitionName=" + name, "Default=YES"}
+	if v.isOwnPartition(name) {
+		r.slurm = other
+		return r
+	}
+	r.runink, r.either = other, !v.settings.OwnsDefaultPartition
+	return r
 }
 
 // checkJobUpdate rejects an update that would move a job to the other system, or make it depend on that system.

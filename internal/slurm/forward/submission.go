@@ -99,7 +99,8 @@ func (v *Invocation) checkSingleton(ctx context.Context, own bool) error {
 	squeue.Stderr = v.Stderr
 	out, err := squeue.Output()
 	if err != nil {
-		return errs.Wrap("look for jobs of the same name in "+systemName(!own), err)
+		return errs.E(errs.Unavailable, "Job dependency problem", "singleton needs the jobs of both Slurm and Runink, and squeue has failed: %w", err).
+			WithHint("submit the job again when both systems answer")
 	}
 	for id := range strings.FieldsSeq(string(out)) {
 		if isOwnJob(id) != own {

@@ -86,6 +86,9 @@ func (s *scenario) squeueWith(options map[string]string) {
 	form, parse := "", parseTable(0, 0)
 	switch s.IntN(12) {
 	case 0:
+		if s.chance(30) {
+			options["clusters"], parse = s.expand("{cluster}"), parseTable(1, 1)
+		}
 	case 1:
 		options["long"], parse = "-", parseTable(1, 1)
 	case 2:

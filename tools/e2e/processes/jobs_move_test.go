@@ -176,6 +176,7 @@ func TestMoveOnePartition(t *testing.T) {
 	s.asRoot(`sed 's/^PartitionName=gpu.*/& Hidden=YES State=DRAIN/' /etc/slurm/slurm.conf >later.conf; runink import-slurm --conf later.conf`)
 	s.expect(`await 'sinfo -ht idle -o %N | grep n4'; sinfo -o '%P %D %N'`, `PARTITION NODES NODELIST\ncpu\* 1 c1\ngpu 2 n\[3-4\]`)
 
+	s.checkAdministration()
 	s.checkBothSystems()
 	s.checkRandomNodeListings()
 	s.checkRandomCommands()
@@ -200,6 +201,20 @@ func TestMoveOnePartition(t *testing.T) {
 	}
 }
 
+// checkAdministration checks the operator's changes that concern both systems.
+func (s *movingSite) checkAdministration() {
+	scontrol := s.root + "/slurm/scontrol "
+	for _, name := range []string{"gpu", "cpu"} {
+		s.asRoot(scontrol + "update PartitionName=" + name + " Default=YES")
+		s.expect(`sinfo -ho %P | grep -F '*'; id=$(sbatch --parsable -H --wrap true); squeue -ho %P -j $id; scancel $id`, name+`\*\n`+name)
+	}
+	s.asRoot(scontrol + "update NodeName=ALL State=DRAIN Reason=all; " + scontrol + "update NodeName=ALL State=RESUME")
+	s.expect(`await '[ -z "$(sinfo -ht drain -o %N)" ]'; /usr/bin/sinfo -aNh -t drain -o '%N %E'; sinfo -M all -Nh -o %N`, `n3 moving\nn4 moving\nc1\nn3\nn4`)
+	s.asRoot(`runink slurm --forward-to '' 2>&1 | grep 'Slurm still runs the jobs of partition cpu'
+		runink import-slurm --conf later.conf --write imported.yaml
+		test -z "$(runink cluster diff imported.yaml --prune | grep 'delete site.partitions')"`)
+}
+
 // checkBothSystems needs the running jobs "stays" in Slurm and "moved" in Runink.
 func (s *movingSite) checkBothSystems() {
 	const ids = `s=$(cat started-stays) r=$(cat started-moved); `
@@ -210,6 +225,7 @@ func (s *movingSite) checkBothSystems() {
 		{`squeue -lh -S j -n stays,moved | grep -c RUNNING; squeue -ho %j -w c1; squeue -ho %j -w n3`, `2\nstays\nmoved`},
 		{`sbatch -QW -p gpu -o out --wrap 'scontrol show config | grep -c ClusterName; sshare -a >/dev/null'; cat out`, `1`},
 		{`squeue -M ` + s.login.Config.Cluster + ` -h -o %j`, `(CLUSTER: \S+\n)?stays\nmoved`},
+		{`for id in $s $r $s,$r; do squeue -M ` + s.login.Config.Cluster + ` -o %j -j $id; done`, `(CLUSTER: \S+\nNAME\n(stays|moved)\n){3}moved`},
 		{`for id in $s $r; do scontrol -o show job $id | cut -d' ' -f2; done; scontrol -o show partition | cut -d' ' -f1`, `JobName=stays\nJobName=moved\nPartitionName=cpu\nPartitionName=gpu`},
 		{`scontrol -o show node c1,n[3-4] | cut -d' ' -f1`, `NodeName=c1\nNodeName=n3\nNodeName=n4`},
 		{`scontrol -ao show node | cut -d' ' -f1; scontrol -a --json show partition | jq -r .partitions[].name`, `NodeName=c1\nNodeName=n3\nNodeName=n4\ncpu\ngpu`},
