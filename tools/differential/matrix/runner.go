@@ -146,6 +146,7 @@ func (r *runner) compare(ctx context.Context, c *call, cases []input) ([]compari
 	byType := map[string][]int{}
 	all := make([]comparison, len(cases))
 	isBasic := strings.HasPrefix(c.op.name, "op_") && len(slices.Compact(slices.Clone(c.types))) == 1
+	isBasic = isBasic && (c.op.name != "op_logic" || c.types[0] == "boolean") // A nested call need not give a boolean.
 	for i := range all {
 		all[i] = comparison{meaning: meanings[i], other: others[i], isBasic: isBasic}
 		typ := all[i].want().typ
