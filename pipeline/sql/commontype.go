@@ -33,14 +33,22 @@ func adapt(s, other *logical.Expr) *logical.Expr {
 	}
 }
 
+func hasOwnType(s *logical.Expr) bool {
+	return s.Type != types.Null && s.Op != logical.OpText && !isTextParam(s) && !isEmptyList(s)
+}
+
+// adaptAll gives the values without a type of their own that of the first value that has one.
+func adaptAll(list []*logical.Expr) []*logical.Expr {
+	i := slices.IndexFunc(list, hasOwnType)
+	if i < 0 {
+		return list
+	}
+	return mapAll(list, func(s *logical.Expr) *logical.Expr { return adapt(s, list[i]) })
+}
+
 // unify converts values to their common type.
 func unify(at offset, what string, list ...*logical.Expr) ([]*logical.Expr, types.Type) {
-	hasType := func(s *logical.Expr) bool {
-		return s.Type != types.Null && s.Op != logical.OpText && !isTextParam(s) && !isEmptyList(s)
-	}
-	if i := slices.IndexFunc(list, hasType); i >= 0 {
-		list = mapAll(list, func(s *logical.Expr) *logical.Expr { return adapt(s, list[i]) })
-	}
+	list = adaptAll(list)
 	var typ types.Type
 	for _, s := range list {
 		var ok bool

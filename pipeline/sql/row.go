@@ -52,13 +52,26 @@ func compareRows(at offset, operator string, l, r []*logical.Expr) *logical.Expr
 func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) *logical.Expr {
 	l := e.row(tested)
 	if !isRow(tested) {
-		return in(at, l[0], e.bindAll(items))
+		return inValues(at, l[0], e.bindAll(items))
 	}
 	var tests []*logical.Expr
 	for _, item := range items {
 		tests = append(tests, compareRows(at, "=", l, e.row(item)))
 	}
 	return logical.Or(tests...)
+}
+
+// inValues is IN with values. If the tested value is a literal, the literals of the list take their type from the other
+// elements, so that '01' IN (5, '1') is true.
+func inValues(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
+	pairs := in(at, value, list)
+	if value.Op != logical.OpText || !slices.ContainsFunc(list, func(s *logical.Expr) bool { return s.Op == logical.OpText }) {
+		return pairs
+	}
+	if adapted := adaptAll(list); !slices.Equal(adapted, list) {
+		return corrected(in(at, value, adapted), pairs, "the literals of this IN are compared as text")
+	}
+	return pairs
 }
 
 // in is IN with a list. The engine looks up the constants in a set.

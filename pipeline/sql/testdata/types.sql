@@ -6,6 +6,7 @@ SELECT (INTERVAL '1 month' + INTERVAL '36 hours')::text, (INTERVAL '1 year' / 5)
 SELECT shop, avg(to_months(pieces))::text FROM orders GROUP BY shop
 SELECT i::text, (SELECT count(*) FROM orders WHERE day + i = DATE '2024-02-29') FROM (VALUES (INTERVAL '1 month'), (INTERVAL '59 days')) v (i)
 SELECT u, u = 'F0000000-0000-4000-8000-00000000000B', u IN ('f000000000004000800000000000000b', NULL) FROM (SELECT unnest(['f0000000-0000-4000-8000-00000000000b', NULL]::uuid[]) AS u)
+SELECT '01' IN (id + 5, '1'), '9:30:00' IN (to_days(id), '09:30'), '2024-1-1' NOT IN (DATE '2020-01-01', '2024-01-01') FROM shops
 SELECT upper(e), e < 'high'::enum('low', 'medium', 'high') FROM (SELECT unnest(['high', 'low', 'medium'])::enum('low', 'medium', 'high') AS e) ORDER BY e
 SELECT TRY_CAST(note AS uuid), TRY_CAST(note AS interval)::text, TRY_CAST(id - 3 AS utinyint), round((id / 7)::numeric, 2), note::char(20) FROM orders
 SELECT s.i::text, s.l[2]::text, s::text, coalesce(s.l[3], '12:00')::text FROM (SELECT {'i': to_years(id), 'l': [TIME '09:30', TIME '23:00']} AS s FROM shops)
