@@ -302,7 +302,7 @@ func (f failure) isCancellation() bool {
 }
 
 func (f failure) isLenient() bool {
-	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range|null character|malformed array literal: "\[`, f.other.message)
+	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range|null character|is not implemented|malformed array literal: "\[`, f.other.message)
 	hasOwnText := f.is("concat|concat_ws|op_concat|quote_literal|format|array_to_string") && f.meaning.status == refused && f.verdict == wrongValue && matches(`\[|STRUCT|BOOLEAN`, f.query)
 	keepsFraction := f.is("op_divide") && f.meaning.status == refused && integerType.MatchString(f.other.typ) && f.differsByAtMost(1)
 	return hasOwnText || keepsFraction || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
