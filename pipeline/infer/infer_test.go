@@ -369,6 +369,16 @@ func TestStringAmongJSONNumbers(t *testing.T) {
 	}
 }
 
+func TestNumbersAmongXMLWords(t *testing.T) {
+	for values, isFallback := range map[string]bool{"abc b -1.5": false, "1 2 total": true, "N/A N/A N/A 1 total": true, "9. .5 x 10.5": true} {
+		document := "<rows><r><a>" + strings.ReplaceAll(values, " ", "</a></r><r><a>") + "</a></r></rows>"
+		got, err := infer.Read(strings.NewReader(document), "", plan.ReadOptions{Element: "r"}, 0)
+		if err != nil || slices.Contains(got.FallbackColumns(), "a") != isFallback {
+			t.Errorf("%s: Read = %+v, %v; want a failed inference: %t", values, got, err, isFallback)
+		}
+	}
+}
+
 func TestNotesAreTyped(t *testing.T) {
 	for text, want := range map[string]format.Note{
 		"a;b\nx;y\n":          {},

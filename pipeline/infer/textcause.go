@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,7 +20,20 @@ type textCause struct {
 	others                     []string // distinct values that match no category above; if there are maxOthers of them, no single cause is reported
 	otherCount                 int      // total number of values that match no category above
 	hasCode                    bool     // some value is a code, such as 01234
+	xmlWords, xmlOthers        int      // the values of an XML column without any digit, and with one
 }
+
+// countXML records a value of an XML column, in its JSON form. Null markers say nothing about the column.
+func (o *textCause) countXML(raw []byte) {
+	if bytes.ContainsAny(raw, "0123456789") {
+		o.xmlOthers++
+	} else if !isBlank(raw) && !slices.Contains(nullMarkers, strings.Trim(string(raw), `"`)) {
+		o.xmlWords++
+	}
+}
+
+// isMostlyWords reports whether the numbers in an XML column are incidental, as they would be in a CSV file.
+func (o *textCause) isMostlyWords() bool { return o.xmlWords > o.xmlOthers }
 
 const maxOthers = 3
 

@@ -279,6 +279,9 @@ func textOf(raw []byte) string {
 
 // addJSON records a raw JSON value. numbersWereText is as for notation.addJSON.
 func (c *column) addJSON(raw []byte, numbersWereText bool) {
+	if numbersWereText {
+		c.textCause.countXML(raw)
+	}
 	switch {
 	case c.isRedundantNumber(raw), startsNested(raw) && c.isOnlyJSON(), c.seen[string(raw)] == isValue:
 		c.values++
@@ -427,7 +430,7 @@ func (t *Table) chooseType(c *column, f *plan.Field, style int) {
 			options = `decimal=",", ` + options
 		}
 		reason = fmt.Sprintf(` because %s may be a number or a code; if it is a number, set %s on @source`, w.firstGrouped, options)
-	case c.hasNumber && c.firstString != "" && !c.textCause.hasCode:
+	case c.hasNumber && c.firstString != "" && !c.textCause.hasCode && !c.textCause.isMostlyWords():
 		reason = fmt.Sprintf(" because it contains %.40q among its numbers; use a cast step to convert it to numbers", c.firstString)
 	default:
 		reason = cmp.Or(c.textCause.reason(), c.numericStrings.reason())
