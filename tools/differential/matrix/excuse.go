@@ -108,7 +108,7 @@ func (f failure) isOracleFault() bool {
 
 // roundsToWideDecimal reports whether DuckDB has found a fraction among integers of 38 digits, by rounding it to their type.
 func (f failure) roundsToWideDecimal() bool {
-	return f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains") && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`'-?\d+\.\d`, f.query)
+	return f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains") && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`[' ]-?\d+\.\d`, f.query)
 }
 
 func (f failure) isUnspecified() bool {
