@@ -77,7 +77,7 @@ func (t pipelineSlice) writeArchive(ctx context.Context, out *os.File, files []*
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(archive.Add(fmt.Sprintf("%04d.parquet", i+1), file.Size, f), f.Close()); err != nil {
+		if err := errors.Join(archive.Add(fmt.Sprintf("%05d.parquet", i+1), file.Size, f), f.Close()); err != nil {
 			return err
 		}
 	}

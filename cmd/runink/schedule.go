@@ -24,7 +24,7 @@ in "runink ps" and belong to the user who added the schedule.`,
 		Example: "  runink schedule add report.dsl",
 	}
 	addClientFlags(c)
-	c.AddCommand(newScheduleAddCmd(), newScheduleListCmd(), newSchedulePauseCmd(), newScheduleResumeCmd(), newScheduleRemoveCmd())
+	c.AddCommand(newScheduleAddCmd(), newScheduleListCmd(), newSchedulePartitionsCmd(), newSchedulePauseCmd(), newScheduleResumeCmd(), newScheduleRemoveCmd())
 	return c
 }
 
@@ -121,11 +121,17 @@ change, or read from a table or from an external system such as S3 or PostgreSQL
 		Example: "  runink schedule add report.dsl\n  runink schedule add report.dsl --param min_price=2 --herd analytics",
 		Args:    exactArgs(1, "one FILE.dsl or FILE.bundle"),
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req, err := prepareRun(c, api, args[0], f, adaptForSchedule)
+			var setBySchedule []string
+			req, err := prepareRun(c, api, args[0], f, func(p *plan.Plan, params, inputs map[string]string) error {
+				setBySchedule = p.ParamsOfSchedule()
+				return adaptForSchedule(p, params, inputs)
+			})
 			if err != nil {
 				return err
 			}
-			delete(req.Params, plan.Scheduled)
+			for _, name := range setBySchedule {
+				delete(req.Params, name)
+			}
 			s, err := v1.NewScheduleServiceClient(api).Put(c.Context(), &v1.PutScheduleRequest{
 				RequestId: req.RequestId, Herd: req.Herd, BundleDigest: req.BundleDigest, Params: req.Params, Inputs: req.Inputs, Account: account, Terms: req.Terms,
 			})
@@ -141,6 +147,9 @@ change, or read from a table or from an external system such as S3 or PostgreSQL
 				}
 				if len(s.On) > 0 {
 					fmt.Fprintf(w, "%s runs after each change of %s\n", s.Name, strings.Join(s.On, ", "))
+				}
+				if s.PartitionBy != "" {
+					fmt.Fprintf(w, "%[1]s runs once for each %[2]s; to run past ones now: runink backfill %[1]s --from DATE --to DATE\n", s.Name, s.PartitionBy)
 				}
 			})
 		}),
@@ -159,28 +168,31 @@ change, or read from a table or from an external system such as S3 or PostgreSQL
 	return c
 }
 
-// adaptForSchedule rejects parameters and sources that scheduled runs cannot use. It also sets the scheduled-time
-// parameter to the current time, so that the plan can be validated. The caller removes that parameter before it
-// stores the schedule.
+// adaptForSchedule rejects parameters and sources that scheduled runs cannot use. It also sets the parameters that the
+// schedule sets for each run, so that the plan can be validated. The caller removes them before it stores the schedule.
 func adaptForSchedule(p *plan.Plan, params, inputs map[string]string) error {
 	const op = "schedule add"
-	if p.Schedule == nil {
+	if p.Schedule == nil && p.Partitioned == nil {
 		return errs.E(errs.Invalid, op, "pipeline %s has no @schedule", p.Name).WithHint(`add @schedule("0 6 * * *") above Scenario:`)
 	}
-	if !p.HasScheduledParam() {
-		return nil
-	}
-	if _, ok := params[plan.Scheduled]; ok {
-		return errs.E(errs.Invalid, op, "the schedule sets this parameter for each run").WithField("--param " + plan.Scheduled).
-			WithHint("omit it; to run the pipeline for a specific time, pass it to `runink run`")
-	}
-	for _, b := range p.Blocks {
-		if b.Kind == plan.KindSource && b.Connector == nil && inputs[b.Name] == "" && strings.Contains(b.URI, "${"+plan.Scheduled+"}") {
-			return errs.E(errs.Invalid, op, "source %s reads a different file for each run, but this command uploads files only once", b.Name).
-				At(clibase.FormatPosition(b.Pos)).WithHint("read from an external system instead, such as s3://")
+	for _, name := range p.ParamsOfSchedule() {
+		if _, ok := params[name]; ok {
+			return errs.E(errs.Invalid, op, "the schedule sets this parameter for each run").WithField("--param " + name).
+				WithHint("omit it; to run the pipeline for a specific time, pass it to `runink run`")
+		}
+		for _, b := range p.Blocks {
+			if b.Kind == plan.KindSource && b.Connector == nil && inputs[b.Name] == "" && strings.Contains(b.URI, "${"+name+"}") {
+				return errs.E(errs.Invalid, op, "source %s reads a different file for each run, but this command uploads files only once", b.Name).
+					At(clibase.FormatPosition(b.Pos)).WithHint("read from an external system instead, such as s3://")
+			}
 		}
 	}
-	params[plan.Scheduled] = time.Now().UTC().Format(time.RFC3339)
+	if p.HasScheduledParam() {
+		params[plan.Scheduled] = time.Now().UTC().Format(time.RFC3339)
+	}
+	if p.Partitioned != nil {
+		params[plan.ParamPartition] = p.Partitioned.Since
+	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -62,6 +63,9 @@ func newTableGetCmd() *cobra.Command {
 		t.Schema = nil // only for the compiler
 		return emit(c, t, func(w io.Writer) {
 			printTables(w, t)
+			if t.PartitionBy != "" {
+				fmt.Fprintf(w, "\npartitioned by %s in %s, on column %s\n", t.PartitionBy, cmp.Or(t.PartitionZone, "UTC"), t.PartitionColumn)
+			}
 			fmt.Fprintln(w)
 			row(w, "COLUMN", "TYPE", "PII")
 			for _, column := range t.Columns {
@@ -83,7 +87,7 @@ func newTableHistoryCmd() *cobra.Command {
 		return emit(c, resp, func(w io.Writer) {
 			row(w, "VERSION", "TIME", "OPERATION", "ROWS", "SIZE", "PIPELINE", "RUN", "BY")
 			for _, v := range resp.Versions {
-				operation := v.Operation
+				operation := strings.TrimSpace(v.Operation + " " + v.Partition)
 				if v.Restored != 0 {
 					operation += " " + strconv.Itoa(int(v.Restored))
 				}

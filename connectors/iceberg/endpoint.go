@@ -31,6 +31,7 @@ const (
 	optionIgnoreDeletes = "ignore_deletes"
 
 	optionMode          = "mode"
+	optionTime          = "time"
 	optionKey           = "key"
 	optionOperation     = "operation"
 	optionPartitionBy   = "partition_by"
@@ -46,6 +47,8 @@ const (
 	modeAppend  = "append"
 	modeReplace = "replace"
 	modeUpsert  = "upsert"
+	// modeOverwrite replaces the rows in connector.Endpoint.Range.
+	modeOverwrite = "overwrite"
 )
 
 type options struct {
@@ -57,6 +60,7 @@ type options struct {
 	ignoresDeletes bool
 
 	mode, operation   string
+	timeRange         *connector.TimeRange
 	key               []string
 	partitionBy       []partitionTerm
 	formatVersion     int
@@ -72,11 +76,11 @@ func parseOptions(e connector.Endpoint) (o options, err error) {
 	ofCatalog := []string{optionWarehouse, optionBucket, optionTokenURL, optionScope, optionSigV4}
 	known := []string{optionCatalog, optionSnapshot, optionRef, optionAsOf, optionIgnoreDeletes, optionOperation}
 	if e.Sink { // every and size arrive only from a batch pipeline, where they have no effect
-		known = []string{optionCatalog, optionMode, optionKey, optionOperation, optionPartitionBy, optionFormatVersion, optionEvolve, optionResetMissing, optionAddedColumns, optionCompact, optionRetain, "every", "size"}
+		known = []string{optionCatalog, optionMode, optionTime, optionKey, optionOperation, optionPartitionBy, optionFormatVersion, optionEvolve, optionResetMissing, optionAddedColumns, optionCompact, optionRetain, "every", "size"}
 	}
 	known = append(known, ofCatalog...)
 	choices := map[string][]string{
-		optionMode: {modeAppend, modeReplace, modeUpsert}, optionFormatVersion: {"2", "3"}, optionResetMissing: {"true", "false"},
+		optionMode: {modeAppend, modeReplace, modeOverwrite, modeUpsert}, optionFormatVersion: {"2", "3"}, optionResetMissing: {"true", "false"},
 		optionIgnoreDeletes: {"true", "false"}, optionEvolve: {"true", "false"}, optionCompact: {"true", "false"},
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Options)) {
@@ -135,7 +139,7 @@ func (o *options) parseSink(e connector.Endpoint) (err error) {
 	o.evolves, o.compacts = e.Options[optionEvolve] == "true", e.Options[optionCompact] != "false"
 	o.resetsMissing = e.Options[optionResetMissing] == "true"
 	o.addedColumns = e.Options[optionAddedColumns]
-	o.columns = e.Columns
+	o.columns, o.timeRange = e.Columns, e.Range
 	o.formatVersion = map[string]int{"2": 2, "3": 3}[e.Options[optionFormatVersion]]
 	if e.Options[optionKey] != "" {
 		o.key = strings.Split(e.Options[optionKey], ",")
@@ -188,7 +192,7 @@ func (s *tables) Plan(e connector.Endpoint) (facts connector.Facts, err error) {
 	} else {
 		facts, err = planCatalog(context.Background(), e)
 	}
-	facts.Once, facts.Gathers, facts.Truncates = e.Sink, e.Sink, e.Sink
+	facts.Once, facts.Gathers, facts.Truncates, facts.Ranges = e.Sink, e.Sink, e.Sink, e.Sink
 	if !e.Sink && o.operation != "" {
 		facts.Format, facts.Operation, facts.Keyed = "jsonl", o.operation, true
 	}

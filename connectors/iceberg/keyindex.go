@@ -74,6 +74,13 @@ func (x *keyIndex) keepDisjoint(ctx context.Context, bounds map[string][]valueRa
 // without such rows.
 type matches map[string]*dv.RoaringPositionBitmap
 
+func (m matches) add(path string, position int64) {
+	if m[path] == nil {
+		m[path] = dv.NewRoaringPositionBitmap()
+	}
+	m[path].Set(uint64(position))
+}
+
 // search adds those of the table's current files to found that it lacks. After an error, found is invalid.
 func (x *keyIndex) search(ctx context.Context, t *table, found matches) error {
 	bounds := map[string][]valueRange{}
@@ -112,10 +119,7 @@ func (x *keyIndex) search(ctx context.Context, t *table, found matches) error {
 	}
 	return x.join(ctx, candidates, func(r record) {
 		path := paths[r.origin]
-		if found[path] == nil {
-			found[path] = dv.NewRoaringPositionBitmap()
-		}
-		found[path].Set(uint64(r.position))
+		found.add(path, r.position)
 	})
 }
 

@@ -178,10 +178,13 @@ func (s *pendingRows) update(ctx context.Context, t *table) (*update, error) {
 		return nil, err
 	}
 	d := newDraft(t, slices.Concat(s.adopted, s.files))
-	d.removesAll = s.mode == modeReplace || s.upsert != nil && (s.upsert.truncates || s.replaces)
+	d.removesAll = s.upsert != nil && (s.upsert.truncates || s.replaces)
+	if err := s.removeOverwritten(ctx, d); err != nil {
+		return nil, err
+	}
 	s.keepsRows = !d.removesAll && t.current() != nil
 	if s.upsert != nil && !d.removesAll {
-		if err := s.upsert.deleteOldRows(ctx, d, replaced); err != nil {
+		if err := s.upsert.found.deleteRows(ctx, d, replaced); err != nil {
 			return nil, err
 		}
 	}

@@ -270,7 +270,9 @@ func (c *client) commitStaged(ctx context.Context, p connector.Publication, rece
 	}
 	return true, c.commitOnce(ctx, p, in, func(ctx context.Context, t *table) (*update, error) {
 		d := newDraft(t, nil)
-		d.removesAll = c.mode == modeReplace
+		if err := c.removeOverwritten(ctx, d); err != nil {
+			return nil, err
+		}
 		for _, chunk := range chunks {
 			files, err := chunk.filesFor(ctx, t)
 			if err != nil {

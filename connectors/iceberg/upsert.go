@@ -99,15 +99,15 @@ func (u *upsert) search(ctx context.Context, t *table) (files []*liveFile, err e
 	return files, err
 }
 
-// deleteOldRows adds the deletes for the result of search to a draft. A data file's new delete file replaces its
+// deleteRows adds the deletes for the result of search to a draft. A data file's new delete file replaces its
 // previous one.
-func (u *upsert) deleteOldRows(ctx context.Context, d *draft, files []*liveFile) error {
+func (m matches) deleteRows(ctx context.Context, d *draft, files []*liveFile) error {
 	reader, err := d.table.newDeleteReader(files)
 	if err != nil {
 		return err
 	}
 	if d.table.settings.copiesOnWrite {
-		return u.copyOtherRows(ctx, d, files, reader)
+		return m.copyOtherRows(ctx, d, files, reader)
 	}
 	for _, f := range files {
 		deleted, err := reader.deletedByPosition(ctx, f)
@@ -115,7 +115,7 @@ func (u *upsert) deleteOldRows(ctx context.Context, d *draft, files []*liveFile)
 			return err
 		}
 		before := countOf(deleted)
-		if err := u.addFound(&deleted, f); err != nil {
+		if err := m.addFound(&deleted, f); err != nil {
 			return err
 		}
 		switch countOf(deleted) {
@@ -134,8 +134,8 @@ func (u *upsert) deleteOldRows(ctx context.Context, d *draft, files []*liveFile)
 	return nil
 }
 
-func (u *upsert) addFound(deleted *connector.Positions, f *liveFile) error {
-	for position := range u.found[f.FilePath()].Positions() {
+func (m matches) addFound(deleted *connector.Positions, f *liveFile) error {
+	for position := range m[f.FilePath()].Positions() {
 		if err := deleted.Add(int64(position)); err != nil {
 			return err
 		}
@@ -144,11 +144,11 @@ func (u *upsert) addFound(deleted *connector.Positions, f *liveFile) error {
 }
 
 // copyOtherRows replaces the files by new ones without the old rows, so that the table needs no delete files.
-func (u *upsert) copyOtherRows(ctx context.Context, d *draft, files []*liveFile, reader *deleteReader) error {
+func (m matches) copyOtherRows(ctx context.Context, d *draft, files []*liveFile, reader *deleteReader) error {
 	copies, err := d.table.merge(ctx, files, func(ctx context.Context, f *liveFile) (connector.Positions, error) {
 		deleted, err := reader.deletedRows(ctx, f)
 		if err == nil {
-			err = u.addFound(&deleted, f)
+			err = m.addFound(&deleted, f)
 		}
 		return deleted, err
 	})

@@ -16,6 +16,7 @@ import (
 const (
 	optionMode    = "mode"
 	optionKey     = "key"
+	optionTime    = "time"
 	optionSSLMode = "sslmode"
 	// optionOperation names the column that marks the rows to delete.
 	optionOperation = "operation"
@@ -34,6 +35,8 @@ const (
 	modeAppend  = "append"
 	modeReplace = "replace"
 	modeUpsert  = "upsert"
+	// modeOverwrite replaces the rows in connector.Endpoint.Range.
+	modeOverwrite = "overwrite"
 )
 
 // Row operations. These are the values of the op column of a change data capture source, and of the column named by
@@ -55,6 +58,7 @@ type parsedEndpoint struct {
 	mode      string // sinks only
 	key       []string
 	operation string
+	timeRange *connector.TimeRange
 
 	connections  int
 	keepRows     bool
@@ -69,7 +73,7 @@ type parsedEndpoint struct {
 func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	options := []string{optionSSLMode, optionKeepRows, optionAddedColumns, optionConnections}
 	if e.Sink {
-		options = []string{optionMode, optionKey, optionOperation, optionSSLMode, optionAddedColumns, optionRound}
+		options = []string{optionMode, optionTime, optionKey, optionOperation, optionSSLMode, optionAddedColumns, optionRound}
 	}
 	defaults := sqldb.Location{Host: os.Getenv("PGHOST"), Port: cmp.Or(os.Getenv("PGPORT"), "5432"), Database: os.Getenv("PGDATABASE")}
 	location, err := serverKind.ParseEndpoint(e, defaults, options...)
@@ -77,7 +81,7 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 		return parsedEndpoint{}, err
 	}
 	o := e.Options
-	p := parsedEndpoint{Location: location, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), "prefer"), mode: o[optionMode], operation: o[optionOperation]}
+	p := parsedEndpoint{Location: location, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), "prefer"), mode: o[optionMode], operation: o[optionOperation], timeRange: e.Range}
 	p.declared, p.copied, p.textChecks = e.Usage.Declared, e.Usage.Copied, e.Usage.TextChecks
 	if o[optionKey] != "" {
 		p.key = strings.Split(o[optionKey], ",")
@@ -155,9 +159,9 @@ func (p *parsedEndpoint) checkMode(follow bool) error {
 	switch p.mode {
 	case "":
 		p.mode = modeAppend
-	case modeAppend, modeReplace, modeUpsert:
+	case modeAppend, modeReplace, modeUpsert, modeOverwrite:
 	default:
-		return connector.InvalidField(optionMode, "use append, replace or upsert", "invalid mode %q", p.mode)
+		return connector.InvalidField(optionMode, "use append, replace, overwrite or upsert", "invalid mode %q", p.mode)
 	}
 	switch {
 	case p.mode == modeUpsert && (len(p.key) == 0 || slices.Contains(p.key, "")):
@@ -168,11 +172,13 @@ func (p *parsedEndpoint) checkMode(follow bool) error {
 		return connector.InvalidField(optionOperation, "set mode=upsert and key=, or remove operation=", "operation= requires mode=upsert")
 	case slices.Contains(p.key, p.operation) && p.operation != "":
 		return connector.InvalidField(optionOperation, "remove it from key=", "column %s holds the operation and is not written to the table", p.operation)
-	case p.mode == modeReplace && follow:
-		return connector.InvalidField(optionMode, "use mode=append, or mode=upsert with key=", "mode=replace needs the complete set of rows, but this sink's input is unbounded")
+	case p.deletesRows() && follow:
+		return connector.InvalidField(optionMode, "use mode=append, or mode=upsert with key=", "mode=%s needs the complete set of rows, but this sink's input is unbounded", p.mode)
 	}
 	return nil
 }
+
+func (p *parsedEndpoint) deletesRows() bool { return p.mode == modeReplace || p.mode == modeOverwrite }
 
 func (p *parsedEndpoint) isOperationColumn(c connector.Column) bool {
 	return p.operation != "" && c.Name == p.operation
@@ -193,7 +199,7 @@ func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	if e.Sink && e.Follow {
 		facts.SinkGroup = p.sinkGroup()
 	}
-	facts.ParsesText, facts.Truncates = e.Sink, p.operation != ""
+	facts.ParsesText, facts.Truncates, facts.Ranges = e.Sink, p.operation != "", true
 	if e.Follow && !e.Sink {
 		facts.Format, facts.Operation = "jsonl", cdcrow.OpColumn
 		facts.Keyed, facts.Log, facts.Login = true, p.Address()+"/"+p.Database, p.User+" "+p.sslmode

@@ -22,7 +22,10 @@ type loader struct {
 // newLoader prepares the current transaction for loading. Rows that PostgreSQL must first convert or compare go
 // through a staging table. Deletes affect only the rows that satisfy deletable (see anyRow).
 func (w *tableWrite) newLoader(ctx context.Context, deletable string) (*loader, error) {
-	if w.table.supportsCopy && w.endpoint.mode != modeUpsert && !slices.ContainsFunc(w.columns, sinkColumn.needsConversion) {
+	needsStaging := func(x sinkColumn) bool {
+		return x.needsConversion() || w.endpoint.mode == modeOverwrite && x.checks != ""
+	}
+	if w.table.supportsCopy && w.endpoint.mode != modeUpsert && !slices.ContainsFunc(w.columns, needsStaging) {
 		return &loader{tableWrite: w, target: w.table.name()}, nil
 	}
 	l := &loader{tableWrite: w, target: w.staging, mergeSQL: strings.Join(merge{w.writer, w.staging}.statements(deletable), "; ")}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -27,24 +25,33 @@ const cascadeQuery = `WITH RECURSIVE edges AS (
 		AND conrelid <> confrelid AND conrelid NOT IN (TABLE own) ORDER BY 1`
 
 // checkReplaceable returns an error if deleting the table's rows would modify other tables.
-func (t *table) checkReplaceable(ctx context.Context, c *pgx.Conn) error {
-	affectedTables, err := queryStrings(ctx, c, cascadeQuery, t.oid)
+func (w *writer) checkReplaceable(ctx context.Context) error {
+	if w.endpoint.mode == modeOverwrite {
+		if err := w.checkOverwritable(ctx); err != nil {
+			return err
+		}
+	}
+	affectedTables, err := queryStrings(ctx, w.conn, cascadeQuery, w.table.oid)
 	if err != nil || len(affectedTables) == 0 {
 		return err
 	}
 	return connector.InvalidField(optionMode, "use mode=upsert with key=, which does not delete rows",
-		"mode=replace would also delete or modify rows of %s, through a foreign key with ON DELETE", strings.Join(affectedTables, ", "))
+		"mode=%s would also delete or modify rows of %s, through a foreign key with ON DELETE", w.endpoint.mode, strings.Join(affectedTables, ", "))
 }
 
-// deleteAll deletes all rows of a table. Readers still see them until the commit. The lock blocks other writers,
-// whose rows would otherwise survive, and any transaction that adds a foreign key.
-func (t *table) deleteAll(ctx context.Context, c *pgx.Conn) error {
-	if _, err := c.Exec(ctx, "LOCK TABLE "+t.name()+" IN SHARE ROW EXCLUSIVE MODE"); err != nil {
+// deleteOldRows deletes all rows of the table, or those of the partition. Readers still see them until the commit. The lock
+// blocks other writers, whose rows would otherwise survive, and any transaction that adds a foreign key.
+func (w *writer) deleteOldRows(ctx context.Context) error {
+	if _, err := w.conn.Exec(ctx, "LOCK TABLE "+w.table.name()+" IN SHARE ROW EXCLUSIVE MODE"); err != nil {
 		return err
 	}
-	if err := t.checkReplaceable(ctx, c); err != nil {
+	if err := w.checkReplaceable(ctx); err != nil {
 		return err
 	}
-	_, err := c.Exec(ctx, "DELETE FROM "+t.name())
+	statement := "DELETE FROM " + w.table.name()
+	if w.endpoint.mode == modeOverwrite {
+		statement += " WHERE " + rangeCondition(w.endpoint.timeRange)
+	}
+	_, err := w.conn.Exec(ctx, statement)
 	return err
 }

@@ -38,6 +38,10 @@ func (p *parsedEndpoint) allowedPrecision(column string) (precision string, isCo
 
 // limitRounding sets the constraint that limits the rounding of a column, or clears x.unrounded if there is no limit.
 func (p *parsedEndpoint) limitRounding(x *sinkColumn) {
+	if r := p.timeRange; r != nil && r.Column == x.name && x.unrounded != "" && x.typeName != "date" { // Rounding must not move a row to the next partition.
+		x.checks = roundingCheck(x.name, fmt.Sprintf("%s::%s < %s", quote(x.name), x.typeName, timeLiteral(r.To)))
+		return
+	}
 	allowed, isCopied := p.allowedPrecision(x.name)
 	if x.unrounded == "" || x.interval || p.rounds || !isCopied {
 		x.unrounded = ""

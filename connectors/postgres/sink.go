@@ -37,7 +37,7 @@ func (d *database) Follow(ctx context.Context, e connector.Endpoint, p connector
 }
 
 // Check implements connector.Checker. It verifies that the table exists and has every input column. With
-// mode=replace, it also verifies that deleting the table's rows would not modify other tables.
+// mode=replace or overwrite, it also verifies that deleting the table's rows would not modify other tables.
 func (d *database) Check(ctx context.Context, e connector.Endpoint) error {
 	s, err := d.newSession(ctx, e)
 	if err != nil {
@@ -54,10 +54,10 @@ func (d *database) Check(ctx context.Context, e connector.Endpoint) error {
 		}
 		return w.explain(w.warnAboutCascades(ctx))
 	}
-	if w.endpoint.mode != modeReplace {
+	if !w.endpoint.deletesRows() {
 		return nil
 	}
-	return w.explain(w.table.checkReplaceable(ctx, w.conn))
+	return w.explain(w.checkReplaceable(ctx))
 }
 
 // begin returns a session with an open transaction. It reuses the previous publication's session if the connection is

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -202,7 +203,8 @@ type relation struct {
 	text         string // as written in a FROM clause
 	blocks       int64  // the table's size if block ranges can be read independently, otherwise 0
 	blockBytes   int64
-	supportsCopy bool // COPY can read it by name, which takes a sixth less server time than a query
+	conditions   []string // select the rows to read
+	supportsCopy bool     // COPY can read it by name, which takes a sixth less server time than a query
 }
 
 // resolveRelation also locks the tables, because a snapshot does not keep them from being truncated or dropped.
@@ -285,6 +287,7 @@ func copyOut(ctx context.Context, c *pgx.Conn, p *parsedEndpoint, v splitVersion
 	if follow {
 		return writeLines(ctx, c, v.query(from, columns), newRowEncoder(columns, p.addedColumns, nil), w)
 	}
+	from = p.withinRange(from, columns)
 	p.selectExactly(columns)
 	source := "(" + v.query(from, columns) + ")"
 	if names, ok := copyColumnList(columns); ok && from.supportsCopy && v.isWholeTable() {
@@ -300,12 +303,15 @@ func copyTo(ctx context.Context, c *pgx.Conn, w io.Writer, source string) error 
 
 // query returns the SELECT statement for a split's rows.
 func (v *splitVersion) query(from relation, columns []sourceColumn) string {
-	query := "SELECT " + selectList(columns) + " FROM " + from.text
+	query, conditions := "SELECT "+selectList(columns)+" FROM "+from.text, from.conditions
 	if v.From > 0 || v.To > 0 {
-		query += fmt.Sprintf(" WHERE ctid >= '(%d,0)'", v.From)
+		conditions = append(conditions, fmt.Sprintf("ctid >= '(%d,0)'", v.From))
 	}
 	if v.To > 0 {
-		query += fmt.Sprintf(" AND ctid < '(%d,0)'", v.To)
+		conditions = append(conditions, fmt.Sprintf("ctid < '(%d,0)'", v.To))
 	}
-	return query
+	if len(conditions) == 0 {
+		return query
+	}
+	return query + " WHERE " + strings.Join(conditions, " AND ")
 }

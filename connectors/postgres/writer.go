@@ -102,13 +102,13 @@ func (w *tableWrite) isComplete() bool { return w.lastTruncate != nil || w.repla
 
 // write loads the rows into the table, regardless of the other tables.
 func (w *tableWrite) write(ctx context.Context) error {
-	if w.endpoint.mode == modeReplace {
+	if w.endpoint.deletesRows() {
 		for i := range w.Parts { // wait before locking, or other writers would block until the run finishes
 			if err := w.Parts[i].End(ctx); err != nil {
 				return err
 			}
 		}
-		if err := w.table.deleteAll(ctx, w.conn); err != nil {
+		if err := w.deleteOldRows(ctx); err != nil {
 			return err
 		}
 	}

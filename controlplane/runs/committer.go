@@ -141,7 +141,9 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 		if err != nil {
 			return errs.Wrap(op, err)
 		}
-		cmd.Tables = tableWrites(spec, p.built, p.marked)
+		if cmd.Tables, err = tableWrites(spec, p.built, p.marked); err != nil {
+			return errs.Wrap(op, err)
+		}
 	}
 	if err := fault.Hit("runs.commit.before", spec.Herd); err != nil {
 		return err

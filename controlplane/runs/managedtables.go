@@ -16,14 +16,25 @@ import (
 
 // tableWrites returns the sinks of a run that write managed tables. built is the plan that its slices obey, and marked has the
 // marks that are known now.
-func tableWrites(spec *model.Spec, built, marked *plan.Plan) (writes []metastore.Write) {
+func tableWrites(spec *model.Spec, built, marked *plan.Plan) (writes []metastore.Write, err error) {
 	for i := range built.Blocks {
-		if b := &built.Blocks[i]; b.Kind == plan.KindSink && b.ManagedTable() != "" {
-			schema := table.SchemaOf(marked, b, built.MaskedColumns(b, spec.Mask))
-			writes = append(writes, metastore.Write{Block: b.Name, Table: b.ManagedTable(), Appends: b.Appends, Schema: schema, Rewrites: table.Rewrites(built, b)})
+		b := &built.Blocks[i]
+		if b.Kind != plan.KindSink || b.ManagedTable() == "" {
+			continue
 		}
+		w := metastore.Write{
+			Block: b.Name, Table: b.ManagedTable(), Appends: b.Appends, Schema: table.SchemaOf(marked, b, built.MaskedColumns(b, spec.Mask)),
+			Rewrites: table.Rewrites(built, b), Layout: table.LayoutOf(built, b),
+		}
+		if b.Range != nil {
+			w.Partition = &metastore.Partition{Name: spec.Params[plan.ParamPartition]}
+			if w.Partition.From, w.Partition.To, err = b.Range.Bounds(spec.Params); err != nil {
+				return nil, errs.WrapAs(errs.Invalid, "sink "+b.Name, err)
+			}
+		}
+		writes = append(writes, w)
 	}
-	return writes
+	return writes, nil
 }
 
 // checkTables rejects a submission that its tables would refuse now. A run with dependencies is not checked, because they may
@@ -35,7 +46,11 @@ func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptio
 	if _, _, err := metastore.Resolve(r, spec); err != nil && !(opts.mayLackTables && errors.Is(err, errs.NotFound)) {
 		return nil, err
 	}
-	for _, w := range tableWrites(spec, p, p) {
+	writes, err := tableWrites(spec, p, p)
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range writes {
 		more, err := w.Check(r, spec.Herd)
 		if err != nil {
 			return nil, errs.Wrap("sink "+w.Block, err)
@@ -102,8 +117,19 @@ func (m *Manager) TableFiles(r barn.Reader, node, run, block string) ([]metastor
 	if i < 0 || !slices.ContainsFunc(placed, hasSource) {
 		return nil, denied
 	}
-	content, err := metastore.ContentOf(r, metastore.Name{Herd: spec.Herd, Table: spec.TableReads[i].Table}, spec.TableReads[i].Version)
-	return content.Files, err
+	read := spec.TableReads[i]
+	t, err := metastore.Read(r, metastore.Name{Herd: spec.Herd, Table: read.Table})
+	if err != nil {
+		return nil, err
+	}
+	var within *metastore.Interval
+	if read.Range != nil {
+		within = &metastore.Interval{Column: read.Range.Column}
+		if within.From, within.To, err = read.Range.Bounds(spec.Params); err != nil {
+			return nil, err
+		}
+	}
+	return t.Files(r, read.Version, within)
 }
 
 // readsTableFile reports whether a blob belongs to a table that a slice reads.

@@ -81,6 +81,7 @@ const (
 	ManagedTables   Feature = 5 // the cluster stores tables, and their commits start runs
 	MemoryRetries   Feature = 5 // a batch run that has exhausted its memory is retried with more
 	OutagePolicies  Feature = 5 // jobs outlive their node's lease, and accounting uses the node's time of exit
+	Partitions      Feature = 5 // a schedule keeps a record of each partition, and runs backfills
 	PlanVersion5    Feature = 5 // every control node can read such a plan
 	Pools           Feature = 5 // a slice can have several workers on a node, and costly steps get workers
 	PromptDeletion  Feature = 5 // while disks are low on space, the blobs of deleted runs have no grace period

@@ -195,6 +195,7 @@ func (f *partCodec) plan(p *Plan) {
 	}
 	if f.version >= 5 {
 		f.bool(&p.OrdersBranches)
+		codeOptional(f, &p.Partitioned, codeJSON)
 	}
 	codeList(f, &p.Params, (*partCodec).param)
 	f.schemas(&p.Schemas)
@@ -317,6 +318,7 @@ func (f *partCodec) block(b *Block) {
 		f.int(&b.TableVersion)
 		f.bool(&b.Appends)
 		codeList(f, &b.TableColumns, codeJSON)
+		codeOptional(f, &b.Range, codeJSON)
 	}
 }
 

@@ -35,7 +35,7 @@ import (
 //	   pairs of copies; Python and exec steps
 //	5  stated pipeline names; sinks that keep their rows after --reread; workbooks in archives;
 //	   namespace prefixes of XML rows; quality rules in SQL; @parallel as a number of workers;
-//	   staged sinks; managed tables, and schedules that follow them
+//	   staged sinks; managed tables, and schedules that follow them; partitions
 const Version = 5
 
 // Plan is one compiled scenario.
@@ -61,6 +61,9 @@ type Plan struct {
 
 	// Schedule is nil if the pipeline only runs on demand.
 	Schedule *Schedule `json:"schedule,omitempty"`
+
+	// Partitioned is nil unless each run processes an interval of time.
+	Partitioned *Partitioning `json:"partitioned,omitempty"`
 
 	// Stream is nil if every source is bounded.
 	Stream *Stream `json:"stream,omitempty"`
@@ -240,6 +243,9 @@ type Block struct {
 	Appends      bool `json:"appends,omitempty"`
 	// TableColumns holds the columns that the managed table of a source without a contract had at compile time.
 	TableColumns []TableColumn `json:"table_columns,omitempty"`
+	// Range holds the rows that a sink with mode=overwrite replaces, and to which it is limited. The pipeline needs no
+	// other rows of a source that has one. It requires plan version 5.
+	Range *TimeRange `json:"range,omitempty"`
 	// Connector is set if a connector reads or writes the URI.
 	Connector *ConnectorInfo `json:"outside,omitempty"`
 	// ReadOptions holds a source's file format options, or nil if it has none. A sink uses only Delimiter, Compression,

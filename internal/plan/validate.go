@@ -106,7 +106,7 @@ func (p *Plan) validate() error {
 			return fmt.Errorf("block %q: %w", p.Blocks[i].Name, err)
 		}
 	}
-	if err := p.validateManagedTables(); err != nil {
+	if err := cmp.Or(p.validateManagedTables(), p.validatePartitioning()); err != nil {
 		return err
 	}
 	sliceOf, err := p.validateSlices(order)

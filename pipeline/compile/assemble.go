@@ -15,7 +15,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 	s.computeLineage()
 	p := &plan.Plan{
 		Name: s.name, Named: s.nameAt != nil, Feature: s.file.Feature.Title(), Scenario: s.ast.Title(),
-		Herd: s.herd, Owner: s.owner, Module: s.module, Source: s.file.Name, Schedule: s.schedule, Stream: s.Stream,
+		Herd: s.herd, Owner: s.owner, Module: s.module, Source: s.file.Name, Schedule: s.schedule, Partitioned: s.partitioned, Stream: s.Stream,
 		Params: s.Params.List, Schemas: map[string]plan.Schema{}, Columns: s.columns,
 		Edges: s.Edges, Slices: slices, Regions: regions,
 	}
@@ -45,6 +45,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 		p.Blocks = append(p.Blocks, b.Block)
 	}
 	s.addAnnotationOutput(p)
+	s.findReadRanges(p)
 	unknownOrigin := p.SuspectedPII()
 	s.warnOfUnknownOrigin(unknownOrigin)
 	s.markAnnotationPII(p, unknownOrigin)

@@ -23,7 +23,7 @@ func managedTableKeys(kind plan.BlockKind) []string {
 	if kind == plan.KindSource {
 		return []string{"name", "on_error", "max_rejected", "version"}
 	}
-	return []string{"name", "from", "when", "on_error", "mask", "mode"}
+	return []string{"name", "from", "when", "on_error", "mask", "mode", "time"}
 }
 
 // resolveManagedTable parses the URI and the keys of a block that reads or writes a managed table.
@@ -51,8 +51,8 @@ func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError
 				b.BadOptions = true
 			}
 		case a.Key == "mode":
-			if b.Appends = a.Value.Text == "append"; !b.Appends && a.Value.Text != "replace" {
-				s.badValue(a.Value, "mode must be replace or append, not %q", a.Value.Text).WithHint("for upserts, use an Iceberg table or a database")
+			if b.Appends = a.Value.Text == "append"; !b.Appends && a.Value.Text != "replace" && a.Value.Text != modeOverwrite {
+				s.badValue(a.Value, "mode must be replace, append or overwrite, not %q", a.Value.Text).WithHint("for upserts, use an Iceberg table or a database")
 			}
 		}
 	}

@@ -56,19 +56,21 @@ type scenario struct {
 	nameAt          *lang.Value // the value of @name, or nil
 	changedDefaults []sourceNote
 
-	herd, owner, module string
-	schedule            *plan.Schedule
-	unavailable         bool                           // see Result
-	dependsOnScale      bool                           // see Result
-	proposedDecimals    []sourceColumn                 // for the next attempt
-	previousSources     map[string]plan.InferredSource // inferred in the last run; nil until a source needs it
-	proposedWidenings   graph.Widenings                // for the next attempt
-	declaredNames       map[string]bool                // the predicted names of all blocks, for colocate_with
-	columns             []plan.ColumnLineage
-	schemas             map[string]*graph.Schema // schemas that do not come from Go types, by name
-	examples            []local.Example
-	queryFiles          map[string][]byte // the files of SQL steps, by name
-	stepFiles           map[string][]byte // the digests of the files of external steps, by name
+	herd, owner, module       string
+	schedule                  *plan.Schedule
+	partitioned               *plan.Partitioning
+	scheduleAt, partitionedAt *lang.Annotation
+	unavailable               bool                           // see Result
+	dependsOnScale            bool                           // see Result
+	proposedDecimals          []sourceColumn                 // for the next attempt
+	previousSources           map[string]plan.InferredSource // inferred in the last run; nil until a source needs it
+	proposedWidenings         graph.Widenings                // for the next attempt
+	declaredNames             map[string]bool                // the predicted names of all blocks, for colocate_with
+	columns                   []plan.ColumnLineage
+	schemas                   map[string]*graph.Schema // schemas that do not come from Go types, by name
+	examples                  []local.Example
+	queryFiles                map[string][]byte // the files of SQL steps, by name
+	stepFiles                 map[string][]byte // the digests of the files of external steps, by name
 }
 
 func newScenario(ctx context.Context, r *Result, sc *lang.Scenario, loader *gotypes.Loader) *scenario {
@@ -113,6 +115,7 @@ func (s *scenario) resolve() {
 	s.warnOfChangedDefaults()
 	s.checkFileConflicts()
 	s.checkManagedTables()
+	s.checkPartitioning()
 	access.CheckUsable(s.Graph)
 	s.compileQualityRules()
 	s.linter.CheckCollations()
@@ -140,6 +143,8 @@ func (s *scenario) parseSectionAnnotations() {
 	for _, a := range append(append([]*lang.Annotation{}, s.file.Feature.Defaults...), s.ast.Defaults...) {
 		if a.Name == "schedule" {
 			s.parseSchedule(a)
+		} else if a.Name == "partitioned" {
+			s.parsePartitioned(a)
 		}
 		arg := a.Positional(0)
 		if arg == nil {

@@ -14,7 +14,7 @@ import (
 // parseSchedule parses the @schedule annotation.
 func (s *scenario) parseSchedule(a *lang.Annotation) {
 	out := &plan.Schedule{Missed: plan.MissedRun, Overlap: plan.OverlapWait, On: s.parseTriggerTables(a)}
-	s.schedule = out
+	s.schedule, s.scheduleAt = out, a
 	if a.Positional(0) == nil {
 		s.rejectKeysOfTimes(a)
 		return

@@ -59,6 +59,7 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 		if b.InSchema != nil {
 			s.checkURIColumns(b)
 			s.parseMask(b)
+			s.parseOverwrite(b)
 		}
 		s.parseWhen(b)
 		s.planSinkChanges(b)

@@ -23,6 +23,7 @@ type Connectors struct {
 	Plan *plan.Plan
 	// Secrets holds the values of the secrets that blocks pass to their connectors, by path.
 	Secrets    map[string]string
+	Params     map[string]string // of the run; required if a block has a range
 	Log        io.Writer
 	Egress     *os.File    // see Options
 	Prefetcher *Prefetcher // sources that the compiler has already sampled; may be nil
@@ -55,7 +56,14 @@ func (o *Connectors) newClient(b *plan.Block, uri string, files ...*os.File) (*C
 	if err != nil {
 		return nil, err
 	}
-	return New(program, o.endpoint(b, uri), Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Connector.Retry})
+	e := o.endpoint(b, uri)
+	if b.Range != nil {
+		e.Range = &connector.TimeRange{Column: b.Range.Column}
+		if e.Range.From, e.Range.To, err = b.Range.Bounds(o.Params); err != nil {
+			return nil, err
+		}
+	}
+	return New(program, e, Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Connector.Retry})
 }
 
 func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {

@@ -24,7 +24,7 @@ func (r *Run) verbatimSink(b *block) *block {
 	}
 	e := b.out[0]
 	if to := e.to; to == nil || e.spooled || to.Kind != plan.KindSink || to.Format != b.Format || len(to.Files) > 0 || to.FileOptions().FullIntervals || r.masks(to.Block) ||
-		e.Schema != b.Out || planner.SinkSchema(r.job.Plan, to.Block.Block) != b.Out {
+		to.Range != nil || e.Schema != b.Out || planner.SinkSchema(r.job.Plan, to.Block.Block) != b.Out {
 		return nil
 	}
 	return e.to

@@ -31,7 +31,7 @@ type Env struct {
 // parameter by its flag.
 func Resolve(p *plan.Plan, given map[string]string) (map[string]string, error) {
 	const op = "resolve parameters"
-	out, err := rule.Params(p.Params, given)
+	out, err := rule.Params(p, given)
 	if paramErr, ok := errors.AsType[*rule.ParamError](err); ok {
 		return nil, errs.E(errs.Invalid, op, "%w", err).WithField(paramErr.Name).WithHint("%s", paramErr.Hint)
 	}

@@ -42,6 +42,8 @@ type blockInstance struct {
 	selection  vector.Batch
 	loaded     vector.Batch
 
+	partitionRows vector.Batch // see inPartition
+
 	watermarker *streaming.Watermarker // used by a block that has an event clock
 }
 
@@ -254,8 +256,13 @@ func (in *blockInstance) unroutedRows(dst []int32, n int) []int32 {
 }
 
 // write encodes rows for a sink.
-func (in *blockInstance) write(rows *vector.Batch) error {
+func (in *blockInstance) write(rows *vector.Batch) (err error) {
 	w, b := in.w, in.b
+	if b.Range != nil {
+		if rows, err = in.inPartition(rows); err != nil || rows.Len == 0 {
+			return err
+		}
+	}
 	if b.masked {
 		rows = in.mask(rows)
 	}

@@ -44,6 +44,10 @@ func (r *Run) checkMask(b *block) error {
 	if err := plan.CheckMask(schema.Fields); err != nil {
 		return errs.E(errs.Invalid, "mask personal data", "%w", err).WithHint("%s", plan.MaskHint)
 	}
+	if b.Range != nil && b.Fields[plan.FieldIndex(b.Fields, b.Range.Column)].PII != "" { // The catalog has marked it since compilation.
+		return errs.E(errs.Invalid, "mask personal data", "masking column %q would move the rows out of their partition", b.Range.Column).
+			WithHint("set time= to another column, or remove the mark in the catalog")
+	}
 	return r.checkMaskedKey(b)
 }
 

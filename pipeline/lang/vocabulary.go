@@ -255,6 +255,16 @@ var vocabulary = map[string]*annotationSpec{
 		allowedInSection: true, implemented: true, positional: []Key{{"name", "The name of the parameter"}},
 		keys: []Key{{"type", "`string` (default), `int`, `float`, `bool`, `duration` or `time`"}, {"default", "The value to use if a run does not set the parameter"}},
 	},
+	"partitioned": {
+		doc:              "Makes each run process one interval of time, which the parameters `partition`, `start`, `end`, `local_start` and `local_end` describe ([partitions.md](../pipelines/partitions.md))",
+		allowedInSection: true, implemented: true,
+		keys: []Key{
+			{"by", "`hour`, `day`, `week` or `month`"},
+			{"since", "The date on which the first partition starts"},
+			{"zone", "The time zone in which days start, such as `Europe/Paris`. Defaults to UTC"},
+			{"lookback", "How many of the latest partitions run at each scheduled time, even if they have run before"},
+		},
+	},
 	"schedule": {
 		doc:              "Runs the pipeline on a schedule, once it has been added to a cluster with `runink schedule add` ([schedules.md](../pipelines/schedules.md))",
 		allowedInSection: true, implemented: true, positional: []Key{{"times", "Minute, hour, day of the month, month and day of the week, as in cron: `0 6 * * 1-5`. Also `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`. Optional with `on=`"}},

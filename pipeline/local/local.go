@@ -176,7 +176,7 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 			continue
 		}
 		if b.ManagedTable() != "" {
-			s, err := newTableSink(l.plan, &b, tabledir.In(l.dir))
+			s, err := newTableSink(l.plan, &b, l.params, tabledir.In(l.dir))
 			if err != nil {
 				return nil, blockError(l.plan, &b, err)
 			}

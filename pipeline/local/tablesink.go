@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
@@ -18,6 +19,9 @@ type tableSink struct {
 	name    string
 	appends bool
 	schema  table.Schema
+	// layout and partition are set if the sink overwrites a partition.
+	layout    *table.Layout
+	partition string
 	// rewrites is the result of table.Rewrites, and first is the version that the table had when the run began.
 	rewrites bool
 	first    int
@@ -27,8 +31,11 @@ type tableSink struct {
 }
 
 // newTableSink fails if the table, as it is now, would refuse the rows.
-func newTableSink(p *plan.Plan, b *plan.Block, dir tabledir.Dir) (*tableSink, error) {
+func newTableSink(p *plan.Plan, b *plan.Block, params map[string]string, dir tabledir.Dir) (*tableSink, error) {
 	s := &tableSink{dir: dir, name: b.ManagedTable(), appends: b.Appends, schema: table.SchemaOf(p, b, p.MaskedColumns(b, false))}
+	if s.layout = table.LayoutOf(p, b); s.layout != nil {
+		s.partition = params[plan.ParamPartition]
+	}
 	s.FileSink = files.FileSink{Path: dir.Incoming(s.name), Mode: files.FileModeSink}
 	unlock, err := dir.Lock() // During an append, the version is ahead of the files that the run would read.
 	if err != nil {
@@ -46,17 +53,28 @@ func (s *tableSink) planVersion() (err error) {
 	if s.rewrites && s.first != s.current.Version {
 		return table.Overtaken(s.name, s.first, s.current.Version)
 	}
-	s.next = tabledir.Table{Version: s.current.Version + 1, Rows: s.rows, Files: 1, Schema: s.schema}
+	if err := s.current.Layout.CheckWriter(s.name, s.layout); err != nil && s.current.Version > 0 {
+		return err
+	}
+	s.next = tabledir.Table{Version: s.current.Version + 1, Rows: s.rows, Files: 1, Schema: s.schema, Layout: s.layout}
+	if s.layout != nil {
+		s.next.Partitions = map[string]int64{}
+		maps.Copy(s.next.Partitions, s.current.Partitions)
+		s.next.Partitions[s.partition] = s.rows
+	}
 	if !s.keepsRows() {
 		return nil
 	}
-	s.next.Rows += s.current.Rows
-	s.next.Files += s.current.Files
+	replacedRows, replacesFile := s.current.Partitions[s.partition]
+	s.next.Rows += s.current.Rows - replacedRows
+	if s.next.Files = s.current.Files; !replacesFile {
+		s.next.Files++
+	}
 	s.next.Schema, err = s.current.Schema.Append(s.name, s.schema)
 	return err
 }
 
-func (s *tableSink) keepsRows() bool { return s.appends && s.current.Version > 0 }
+func (s *tableSink) keepsRows() bool { return (s.appends || s.layout != nil) && s.current.Version > 0 }
 
 // Prepare implements files.Sink.
 func (s *tableSink) Prepare(ctx context.Context) (files.Token, error) {
@@ -68,13 +86,13 @@ func (s *tableSink) Prepare(ctx context.Context) (files.Token, error) {
 
 // Commit implements files.Sink.
 func (s *tableSink) Commit(ctx context.Context, t files.Token) error {
-	if s.keepsRows() && s.rows == 0 {
+	if s.appends && s.keepsRows() && s.rows == 0 {
 		return s.Abort(ctx)
 	}
 	if err := s.FileSink.Commit(ctx, t); err != nil {
 		return err
 	}
-	return s.dir.Commit(s.name, s.next, s.keepsRows())
+	return s.dir.Commit(s.name, s.next, s.partition, s.keepsRows())
 }
 
 // tablePath returns the files that a source reads from its managed table, or the file that a sink writes.

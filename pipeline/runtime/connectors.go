@@ -32,7 +32,7 @@ const (
 
 // connectors returns the object that runs connectors for the slice's sources and sinks.
 func (s *slice) connectors() *connect.Connectors {
-	o := &connect.Connectors{Plan: s.plan, Secrets: make(map[string]string, len(s.spec.Auth)), Log: os.Stderr}
+	o := &connect.Connectors{Plan: s.plan, Params: s.spec.Params, Secrets: make(map[string]string, len(s.spec.Auth)), Log: os.Stderr}
 	for path, value := range s.spec.Auth {
 		o.Secrets[path] = string(value)
 	}

@@ -40,13 +40,16 @@ type Table struct {
 	Rows    int64        `json:"rows"`
 	Files   int          `json:"files"`
 	Schema  table.Schema `json:"schema"`
+	// Layout and Partitions, which holds the rows by name, are set if the table is partitioned.
+	Layout     *table.Layout    `json:"layout,omitempty"`
+	Partitions map[string]int64 `json:"partitions,omitempty"`
 }
 
 func (d Dir) path(elements ...string) string {
 	return filepath.Join(append([]string{string(d)}, elements...)...)
 }
 
-// Files returns the pattern of a table's files, whose names are in the order of the writes.
+// Files returns the pattern of a table's files, whose names are in the order of the writes or partitions.
 func (d Dir) Files(name string) string { return d.path(name, filePattern) }
 
 // Incoming returns the path at which a writer that holds the lock puts its file for Commit.
@@ -115,22 +118,24 @@ func (d Dir) Lock() (unlock func() error, err error) {
 	return f.Close, nil
 }
 
-// Commit makes the Incoming file the last or the only file of a table, which next then describes. The caller must hold the lock.
-func (d Dir) Commit(name string, next Table, appends bool) error {
-	if appends {
-		return errs.Wrap("append to table "+name, d.addFile(name, name, next))
+// Commit adds the Incoming file to a table, which next then describes. The file replaces that of a partition, if it has one.
+// The caller must hold the lock.
+func (d Dir) Commit(name string, next Table, partition string, keepsFiles bool) error {
+	file := cmp.Or(partition, fmt.Sprintf("%010d", next.Version)) + ".parquet"
+	if keepsFiles {
+		return errs.Wrap("append to table "+name, d.addFile(name, name, file, next))
 	}
-	return errs.Wrap("replace table "+name, d.replace(name, next))
+	return errs.Wrap("replace table "+name, d.replace(name, file, next))
 }
 
 // addFile also describes the table beforehand, so that a crash can neither leave rows without their PII marks nor reuse a file name.
-func (d Dir) addFile(name, directory string, next Table) error {
+func (d Dir) addFile(name, directory, file string, next Table) error {
 	before := next
 	before.Files--
 	if err := d.describe(directory, before); err != nil {
 		return err
 	}
-	if err := os.Rename(d.Incoming(name), d.path(directory, fmt.Sprintf("%010d.parquet", next.Version))); err != nil {
+	if err := os.Rename(d.Incoming(name), d.path(directory, file)); err != nil {
 		return err
 	}
 	return d.describe(directory, next)
@@ -144,7 +149,7 @@ func (d Dir) describe(directory string, t Table) error {
 	return cmp.Or(fsx.WriteFileAtomic(d.path(directory, descriptionFile), data, 0o644), fsx.SyncDir(d.path(directory)))
 }
 
-func (d Dir) replace(name string, next Table) error {
+func (d Dir) replace(name, file string, next Table) error {
 	prefix := "." + name + "-"
 	directory, link := fmt.Sprint(prefix, next.Version), d.path(prefix+"link")
 	if err := errors.Join(os.RemoveAll(d.path(directory)), os.RemoveAll(link)); err != nil { // A crash can leave them.
@@ -153,7 +158,7 @@ func (d Dir) replace(name string, next Table) error {
 	if err := errors.Join(os.Mkdir(d.path(directory), 0o755), os.Symlink(directory, link)); err != nil {
 		return err
 	}
-	if err := d.addFile(name, directory, next); err != nil {
+	if err := d.addFile(name, directory, file, next); err != nil {
 		return err
 	}
 	if info, err := os.Lstat(d.path(name)); err == nil && info.IsDir() { // A copy of the directory has followed the link.

@@ -23,6 +23,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Connector is the interface that every connector implements. A connector also implements Source, Sink or both.
@@ -143,6 +144,15 @@ type Endpoint struct {
 	Auth string `json:"auth,omitempty"`
 	// Usage is empty in Plan and while the compiler is inspecting a source.
 	Usage Usage `json:"usage,omitzero"`
+	// Range is set only during a run, and only with Facts.Ranges.
+	Range *TimeRange `json:"range,omitempty"`
+}
+
+// TimeRange selects the rows in which a column lies in [From, To). A date, or a timestamp without a zone, counts as UTC.
+type TimeRange struct {
+	Column string    `json:"column"`
+	From   time.Time `json:"from"`
+	To     time.Time `json:"to"`
 }
 
 // CheckColumns returns an error if a sink's rows lack one of the columns that an option names. It ignores empty names,
@@ -258,6 +268,9 @@ type Facts struct {
 	// ParsesText is true if the external system converts the text values of a sink to its own column
 	// types.
 	ParsesText bool `json:"parses_text,omitempty"`
+	// Ranges is true if the connector uses Endpoint.Range. A source may then omit the rows outside it. A sink accepts
+	// mode=overwrite and time=, with which each publication replaces exactly the rows inside it.
+	Ranges bool `json:"ranges,omitempty"`
 	// Namespace and Name identify the dataset according to the OpenLineage naming conventions.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`

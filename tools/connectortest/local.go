@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/connect"
+	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/local"
 )
@@ -29,7 +30,13 @@ func InstallConnector(t *testing.T, scheme string) {
 }
 
 // Run runs a pipeline on this machine, like `runink run --local`.
-func Run(t *testing.T, dir, dsl string) (res *local.Result, err error) {
+func Run(t *testing.T, dir, dsl string) (*local.Result, error) {
+	t.Helper()
+	return RunWith(t, dir, dsl, nil)
+}
+
+// RunWith is like Run, for a pipeline with parameters.
+func RunWith(t *testing.T, dir, dsl string, params map[string]string) (res *local.Result, err error) {
 	t.Helper()
 	prefetcher := &connect.Prefetcher{}
 	defer func() {
@@ -44,7 +51,10 @@ func Run(t *testing.T, dir, dsl string) (res *local.Result, err error) {
 	if r.Diags.HasErrors() {
 		return nil, errors.New(r.Diags.Render())
 	}
-	o := &connect.Connectors{Plan: r.Plans[0], Log: os.Stderr, Prefetcher: prefetcher}
+	if params, err = engine.Resolve(r.Plans[0], params); err != nil {
+		return nil, err
+	}
+	o := &connect.Connectors{Plan: r.Plans[0], Params: params, Log: os.Stderr, Prefetcher: prefetcher}
 	defer func() { err = errors.Join(err, o.Close()) }()
-	return local.Run(t.Context(), r.Plans[0], dir, nil, stock.Program(), local.Options{Connectors: o, TempDir: t.TempDir()})
+	return local.Run(t.Context(), r.Plans[0], dir, params, stock.Program(), local.Options{Connectors: o, TempDir: t.TempDir()})
 }

@@ -197,6 +197,11 @@ http:
       body: "*"
     - selector: runink.v1.ScheduleService.Delete
       delete: /v1/herds/{herd}/schedules/{name}
+    - selector: runink.v1.ScheduleService.Backfill
+      post: /v1/herds/{herd}/schedules/{name}/backfill
+      body: "*"
+    - selector: runink.v1.ScheduleService.ListPartitions
+      get: /v1/herds/{herd}/schedules/{name}/partitions
 
     - selector: runink.v1.ArtifactService.Stat
       get: /v1/blobs/{digest}/stat

@@ -46,6 +46,7 @@ type Schedule struct {
 	Warnings      []string               `protobuf:"bytes,19,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                       // what the runs will break, according to the catalog; set only in the response to Put
 	Terms         *RunTerms              `protobuf:"bytes,20,opt,name=terms,proto3" json:"terms,omitempty"`                                                                             // queue settings for the runs
 	On            []string               `protobuf:"bytes,21,rep,name=on,proto3" json:"on,omitempty"`                                                                                   // the tables whose changes start a run
+	PartitionBy   string                 `protobuf:"bytes,22,opt,name=partition_by,json=partitionBy,proto3" json:"partition_by,omitempty"`                                              // hour, day, week or month; empty if the pipeline has no @partitioned
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -225,6 +226,13 @@ func (x *Schedule) GetOn() []string {
 		return x.On
 	}
 	return nil
+}
+
+func (x *Schedule) GetPartitionBy() string {
+	if x != nil {
+		return x.PartitionBy
+	}
+	return ""
 }
 
 type PutScheduleRequest struct {
@@ -680,11 +688,377 @@ func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
 	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{8}
 }
 
+type BackfillRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd      string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // herd that owns the schedule
+	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // pipeline name
+	From      string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"` // name of the first partition, or a date in it
+	To        string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`     // name of the last partition, or a date in it
+	// How many runs of the pipeline may be unfinished at a time. 0 means 1.
+	Parallel      int32 `protobuf:"varint,6,opt,name=parallel,proto3" json:"parallel,omitempty"`
+	OnlyFailed    bool  `protobuf:"varint,7,opt,name=only_failed,json=onlyFailed,proto3" json:"only_failed,omitempty"` // skip the partitions whose last run has not failed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackfillRequest) Reset() {
+	*x = BackfillRequest{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackfillRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackfillRequest) ProtoMessage() {}
+
+func (x *BackfillRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackfillRequest.ProtoReflect.Descriptor instead.
+func (*BackfillRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *BackfillRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *BackfillRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *BackfillRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BackfillRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *BackfillRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *BackfillRequest) GetParallel() int32 {
+	if x != nil {
+		return x.Parallel
+	}
+	return 0
+}
+
+func (x *BackfillRequest) GetOnlyFailed() bool {
+	if x != nil {
+		return x.OnlyFailed
+	}
+	return false
+}
+
+type BackfillResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partitions    int32                  `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"` // number of partitions that will run
+	First         string                 `protobuf:"bytes,2,opt,name=first,proto3" json:"first,omitempty"`            // name of the first partition in the range
+	Last          string                 `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`              // name of the last partition in the range
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackfillResponse) Reset() {
+	*x = BackfillResponse{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackfillResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackfillResponse) ProtoMessage() {}
+
+func (x *BackfillResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackfillResponse.ProtoReflect.Descriptor instead.
+func (*BackfillResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *BackfillResponse) GetPartitions() int32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
+}
+
+func (x *BackfillResponse) GetFirst() string {
+	if x != nil {
+		return x.First
+	}
+	return ""
+}
+
+func (x *BackfillResponse) GetLast() string {
+	if x != nil {
+		return x.Last
+	}
+	return ""
+}
+
+type ListSchedulePartitionsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`              // herd that owns the schedule
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`              // pipeline name
+	Unfinished    bool                   `protobuf:"varint,3,opt,name=unfinished,proto3" json:"unfinished,omitempty"` // omit the partitions that have succeeded
+	Limit         int32                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`           // list only this many of the latest; 0 means 10,000
+	From          string                 `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`              // as in BackfillRequest, but optional
+	To            string                 `protobuf:"bytes,6,opt,name=to,proto3" json:"to,omitempty"`                  // as in BackfillRequest, but optional
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSchedulePartitionsRequest) Reset() {
+	*x = ListSchedulePartitionsRequest{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSchedulePartitionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSchedulePartitionsRequest) ProtoMessage() {}
+
+func (x *ListSchedulePartitionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSchedulePartitionsRequest.ProtoReflect.Descriptor instead.
+func (*ListSchedulePartitionsRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListSchedulePartitionsRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *ListSchedulePartitionsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ListSchedulePartitionsRequest) GetUnfinished() bool {
+	if x != nil {
+		return x.Unfinished
+	}
+	return false
+}
+
+func (x *ListSchedulePartitionsRequest) GetLimit() int32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListSchedulePartitionsRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *ListSchedulePartitionsRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+type ListSchedulePartitionsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partitions    []*SchedulePartition   `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"` // in the order of time
+	Omitted       int32                  `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`      // number of earlier partitions beyond the limit
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSchedulePartitionsResponse) Reset() {
+	*x = ListSchedulePartitionsResponse{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSchedulePartitionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSchedulePartitionsResponse) ProtoMessage() {}
+
+func (x *ListSchedulePartitionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSchedulePartitionsResponse.ProtoReflect.Descriptor instead.
+func (*ListSchedulePartitionsResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListSchedulePartitionsResponse) GetPartitions() []*SchedulePartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *ListSchedulePartitionsResponse) GetOmitted() int32 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
+type SchedulePartition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`          // such as 2026-03-10
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`        // pending, running, succeeded or failed
+	Run           string                 `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`            // ID of the last run, which may have been deleted since
+	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`      // why the partition waits, or has failed
+	Outdated      bool                   `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"` // the last run used another version of the pipeline
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SchedulePartition) Reset() {
+	*x = SchedulePartition{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SchedulePartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SchedulePartition) ProtoMessage() {}
+
+func (x *SchedulePartition) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SchedulePartition.ProtoReflect.Descriptor instead.
+func (*SchedulePartition) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *SchedulePartition) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SchedulePartition) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *SchedulePartition) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *SchedulePartition) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *SchedulePartition) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
+}
+
 var File_runink_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\xf1\x05\n" +
+	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\x94\x06\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -708,7 +1082,8 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"last_state\x18\x12 \x01(\tR\tlastState\x12\x1a\n" +
 	"\bwarnings\x18\x13 \x03(\tR\bwarnings\x12)\n" +
 	"\x05terms\x18\x14 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x12\x0e\n" +
-	"\x02on\x18\x15 \x03(\tR\x02on\x1a9\n" +
+	"\x02on\x18\x15 \x03(\tR\x02on\x12!\n" +
+	"\fpartition_by\x18\x16 \x01(\tR\vpartitionBy\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x03\n" +
@@ -746,14 +1121,54 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
 	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x18\n" +
-	"\x16DeleteScheduleResponse2\xa1\x03\n" +
+	"\x16DeleteScheduleResponse\"\xf2\x01\n" +
+	"\x0fBackfillRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
+	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12\x1b\n" +
+	"\x04from\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04from\x12\x17\n" +
+	"\x02to\x18\x05 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02to\x12&\n" +
+	"\bparallel\x18\x06 \x01(\x05B\n" +
+	"\xbaH\a\x1a\x05\x18\x80\x02(\x00R\bparallel\x12\x1f\n" +
+	"\vonly_failed\x18\a \x01(\bR\n" +
+	"onlyFailed\"\\\n" +
+	"\x10BackfillResponse\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x01 \x01(\x05R\n" +
+	"partitions\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\tR\x05first\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\tR\x04last\"\xbf\x01\n" +
+	"\x1dListSchedulePartitionsRequest\x12\x1b\n" +
+	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
+	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x03 \x01(\bR\n" +
+	"unfinished\x12 \n" +
+	"\x05limit\x18\x04 \x01(\x05B\n" +
+	"\xbaH\a\x1a\x05\x18\x90N(\x00R\x05limit\x12\x12\n" +
+	"\x04from\x18\x05 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x06 \x01(\tR\x02to\"x\n" +
+	"\x1eListSchedulePartitionsResponse\x12<\n" +
+	"\n" +
+	"partitions\x18\x01 \x03(\v2\x1c.runink.v1.SchedulePartitionR\n" +
+	"partitions\x12\x18\n" +
+	"\aomitted\x18\x02 \x01(\x05R\aomitted\"\x83\x01\n" +
+	"\x11SchedulePartition\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +
+	"\x03run\x18\x03 \x01(\tR\x03run\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1a\n" +
+	"\boutdated\x18\x05 \x01(\bR\boutdated2\xcd\x04\n" +
 	"\x0fScheduleService\x129\n" +
 	"\x03Put\x12\x1d.runink.v1.PutScheduleRequest\x1a\x13.runink.v1.Schedule\x129\n" +
 	"\x03Get\x12\x1d.runink.v1.GetScheduleRequest\x1a\x13.runink.v1.Schedule\x12I\n" +
 	"\x04List\x12\x1f.runink.v1.ListSchedulesRequest\x1a .runink.v1.ListSchedulesResponse\x12=\n" +
 	"\x05Pause\x12\x1f.runink.v1.PauseScheduleRequest\x1a\x13.runink.v1.Schedule\x12?\n" +
 	"\x06Resume\x12 .runink.v1.ResumeScheduleRequest\x1a\x13.runink.v1.Schedule\x12M\n" +
-	"\x06Delete\x12 .runink.v1.DeleteScheduleRequest\x1a!.runink.v1.DeleteScheduleResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x06Delete\x12 .runink.v1.DeleteScheduleRequest\x1a!.runink.v1.DeleteScheduleResponse\x12C\n" +
+	"\bBackfill\x12\x1a.runink.v1.BackfillRequest\x1a\x1b.runink.v1.BackfillResponse\x12e\n" +
+	"\x0eListPartitions\x12(.runink.v1.ListSchedulePartitionsRequest\x1a).runink.v1.ListSchedulePartitionsResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_schedule_proto_rawDescOnce sync.Once
@@ -767,52 +1182,62 @@ func file_runink_v1_schedule_proto_rawDescGZIP() []byte {
 	return file_runink_v1_schedule_proto_rawDescData
 }
 
-var file_runink_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_runink_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_runink_v1_schedule_proto_goTypes = []any{
-	(*Schedule)(nil),               // 0: runink.v1.Schedule
-	(*PutScheduleRequest)(nil),     // 1: runink.v1.PutScheduleRequest
-	(*GetScheduleRequest)(nil),     // 2: runink.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),   // 3: runink.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),  // 4: runink.v1.ListSchedulesResponse
-	(*PauseScheduleRequest)(nil),   // 5: runink.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),  // 6: runink.v1.ResumeScheduleRequest
-	(*DeleteScheduleRequest)(nil),  // 7: runink.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil), // 8: runink.v1.DeleteScheduleResponse
-	nil,                            // 9: runink.v1.Schedule.ParamsEntry
-	nil,                            // 10: runink.v1.PutScheduleRequest.ParamsEntry
-	(*RunInput)(nil),               // 11: runink.v1.RunInput
-	(*timestamppb.Timestamp)(nil),  // 12: google.protobuf.Timestamp
-	(*RunTerms)(nil),               // 13: runink.v1.RunTerms
+	(*Schedule)(nil),                       // 0: runink.v1.Schedule
+	(*PutScheduleRequest)(nil),             // 1: runink.v1.PutScheduleRequest
+	(*GetScheduleRequest)(nil),             // 2: runink.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),           // 3: runink.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),          // 4: runink.v1.ListSchedulesResponse
+	(*PauseScheduleRequest)(nil),           // 5: runink.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),          // 6: runink.v1.ResumeScheduleRequest
+	(*DeleteScheduleRequest)(nil),          // 7: runink.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),         // 8: runink.v1.DeleteScheduleResponse
+	(*BackfillRequest)(nil),                // 9: runink.v1.BackfillRequest
+	(*BackfillResponse)(nil),               // 10: runink.v1.BackfillResponse
+	(*ListSchedulePartitionsRequest)(nil),  // 11: runink.v1.ListSchedulePartitionsRequest
+	(*ListSchedulePartitionsResponse)(nil), // 12: runink.v1.ListSchedulePartitionsResponse
+	(*SchedulePartition)(nil),              // 13: runink.v1.SchedulePartition
+	nil,                                    // 14: runink.v1.Schedule.ParamsEntry
+	nil,                                    // 15: runink.v1.PutScheduleRequest.ParamsEntry
+	(*RunInput)(nil),                       // 16: runink.v1.RunInput
+	(*timestamppb.Timestamp)(nil),          // 17: google.protobuf.Timestamp
+	(*RunTerms)(nil),                       // 18: runink.v1.RunTerms
 }
 var file_runink_v1_schedule_proto_depIdxs = []int32{
-	9,  // 0: runink.v1.Schedule.params:type_name -> runink.v1.Schedule.ParamsEntry
-	11, // 1: runink.v1.Schedule.inputs:type_name -> runink.v1.RunInput
-	12, // 2: runink.v1.Schedule.added:type_name -> google.protobuf.Timestamp
-	12, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
-	12, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
-	12, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
-	13, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
-	10, // 7: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
-	11, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
-	13, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
+	14, // 0: runink.v1.Schedule.params:type_name -> runink.v1.Schedule.ParamsEntry
+	16, // 1: runink.v1.Schedule.inputs:type_name -> runink.v1.RunInput
+	17, // 2: runink.v1.Schedule.added:type_name -> google.protobuf.Timestamp
+	17, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
+	17, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
+	17, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
+	18, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
+	15, // 7: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
+	16, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
+	18, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
 	0,  // 10: runink.v1.ListSchedulesResponse.schedules:type_name -> runink.v1.Schedule
-	1,  // 11: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
-	2,  // 12: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
-	3,  // 13: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
-	5,  // 14: runink.v1.ScheduleService.Pause:input_type -> runink.v1.PauseScheduleRequest
-	6,  // 15: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
-	7,  // 16: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
-	0,  // 17: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
-	0,  // 18: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
-	4,  // 19: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
-	0,  // 20: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
-	0,  // 21: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
-	8,  // 22: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
-	17, // [17:23] is the sub-list for method output_type
-	11, // [11:17] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	13, // 11: runink.v1.ListSchedulePartitionsResponse.partitions:type_name -> runink.v1.SchedulePartition
+	1,  // 12: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
+	2,  // 13: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
+	3,  // 14: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
+	5,  // 15: runink.v1.ScheduleService.Pause:input_type -> runink.v1.PauseScheduleRequest
+	6,  // 16: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
+	7,  // 17: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
+	9,  // 18: runink.v1.ScheduleService.Backfill:input_type -> runink.v1.BackfillRequest
+	11, // 19: runink.v1.ScheduleService.ListPartitions:input_type -> runink.v1.ListSchedulePartitionsRequest
+	0,  // 20: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
+	0,  // 21: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
+	4,  // 22: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
+	0,  // 23: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
+	0,  // 24: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
+	8,  // 25: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
+	10, // 26: runink.v1.ScheduleService.Backfill:output_type -> runink.v1.BackfillResponse
+	12, // 27: runink.v1.ScheduleService.ListPartitions:output_type -> runink.v1.ListSchedulePartitionsResponse
+	20, // [20:28] is the sub-list for method output_type
+	12, // [12:20] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_schedule_proto_init() }
@@ -827,7 +1252,7 @@ func file_runink_v1_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_schedule_proto_rawDesc), len(file_runink_v1_schedule_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,12 +19,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ScheduleService_Put_FullMethodName    = "/runink.v1.ScheduleService/Put"
-	ScheduleService_Get_FullMethodName    = "/runink.v1.ScheduleService/Get"
-	ScheduleService_List_FullMethodName   = "/runink.v1.ScheduleService/List"
-	ScheduleService_Pause_FullMethodName  = "/runink.v1.ScheduleService/Pause"
-	ScheduleService_Resume_FullMethodName = "/runink.v1.ScheduleService/Resume"
-	ScheduleService_Delete_FullMethodName = "/runink.v1.ScheduleService/Delete"
+	ScheduleService_Put_FullMethodName            = "/runink.v1.ScheduleService/Put"
+	ScheduleService_Get_FullMethodName            = "/runink.v1.ScheduleService/Get"
+	ScheduleService_List_FullMethodName           = "/runink.v1.ScheduleService/List"
+	ScheduleService_Pause_FullMethodName          = "/runink.v1.ScheduleService/Pause"
+	ScheduleService_Resume_FullMethodName         = "/runink.v1.ScheduleService/Resume"
+	ScheduleService_Delete_FullMethodName         = "/runink.v1.ScheduleService/Delete"
+	ScheduleService_Backfill_FullMethodName       = "/runink.v1.ScheduleService/Backfill"
+	ScheduleService_ListPartitions_FullMethodName = "/runink.v1.ScheduleService/ListPartitions"
 )
 
 // ScheduleServiceClient is the client API for ScheduleService service.
@@ -46,6 +48,10 @@ type ScheduleServiceClient interface {
 	Resume(ctx context.Context, in *ResumeScheduleRequest, opts ...grpc.CallOption) (*Schedule, error)
 	// Delete removes a schedule. Its runs are kept.
 	Delete(ctx context.Context, in *DeleteScheduleRequest, opts ...grpc.CallOption) (*DeleteScheduleResponse, error)
+	// Backfill makes a range of a pipeline's partitions run again, or for the first time. It requires state version 5.
+	Backfill(ctx context.Context, in *BackfillRequest, opts ...grpc.CallOption) (*BackfillResponse, error)
+	// ListPartitions lists the partitions of a pipeline that have run or are due, in the order of time.
+	ListPartitions(ctx context.Context, in *ListSchedulePartitionsRequest, opts ...grpc.CallOption) (*ListSchedulePartitionsResponse, error)
 }
 
 type scheduleServiceClient struct {
@@ -116,6 +122,26 @@ func (c *scheduleServiceClient) Delete(ctx context.Context, in *DeleteScheduleRe
 	return out, nil
 }
 
+func (c *scheduleServiceClient) Backfill(ctx context.Context, in *BackfillRequest, opts ...grpc.CallOption) (*BackfillResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackfillResponse)
+	err := c.cc.Invoke(ctx, ScheduleService_Backfill_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *scheduleServiceClient) ListPartitions(ctx context.Context, in *ListSchedulePartitionsRequest, opts ...grpc.CallOption) (*ListSchedulePartitionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListSchedulePartitionsResponse)
+	err := c.cc.Invoke(ctx, ScheduleService_ListPartitions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ScheduleServiceServer is the server API for ScheduleService service.
 // All implementations must embed UnimplementedScheduleServiceServer
 // for forward compatibility.
@@ -135,6 +161,10 @@ type ScheduleServiceServer interface {
 	Resume(context.Context, *ResumeScheduleRequest) (*Schedule, error)
 	// Delete removes a schedule. Its runs are kept.
 	Delete(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error)
+	// Backfill makes a range of a pipeline's partitions run again, or for the first time. It requires state version 5.
+	Backfill(context.Context, *BackfillRequest) (*BackfillResponse, error)
+	// ListPartitions lists the partitions of a pipeline that have run or are due, in the order of time.
+	ListPartitions(context.Context, *ListSchedulePartitionsRequest) (*ListSchedulePartitionsResponse, error)
 	mustEmbedUnimplementedScheduleServiceServer()
 }
 
@@ -162,6 +192,12 @@ func (UnimplementedScheduleServiceServer) Resume(context.Context, *ResumeSchedul
 }
 func (UnimplementedScheduleServiceServer) Delete(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
+}
+func (UnimplementedScheduleServiceServer) Backfill(context.Context, *BackfillRequest) (*BackfillResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Backfill not implemented")
+}
+func (UnimplementedScheduleServiceServer) ListPartitions(context.Context, *ListSchedulePartitionsRequest) (*ListSchedulePartitionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListPartitions not implemented")
 }
 func (UnimplementedScheduleServiceServer) mustEmbedUnimplementedScheduleServiceServer() {}
 func (UnimplementedScheduleServiceServer) testEmbeddedByValue()                         {}
@@ -292,6 +328,42 @@ func _ScheduleService_Delete_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ScheduleService_Backfill_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackfillRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScheduleServiceServer).Backfill(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ScheduleService_Backfill_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScheduleServiceServer).Backfill(ctx, req.(*BackfillRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ScheduleService_ListPartitions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListSchedulePartitionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScheduleServiceServer).ListPartitions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ScheduleService_ListPartitions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScheduleServiceServer).ListPartitions(ctx, req.(*ListSchedulePartitionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ScheduleService_ServiceDesc is the grpc.ServiceDesc for ScheduleService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -322,6 +394,14 @@ var ScheduleService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Delete",
 			Handler:    _ScheduleService_Delete_Handler,
+		},
+		{
+			MethodName: "Backfill",
+			Handler:    _ScheduleService_Backfill_Handler,
+		},
+		{
+			MethodName: "ListPartitions",
+			Handler:    _ScheduleService_ListPartitions_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

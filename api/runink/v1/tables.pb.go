@@ -24,18 +24,21 @@ const (
 )
 
 type ManagedTable struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`        // herd that owns the table
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`        // TABLE or SCHEMA.TABLE
-	Version       int32                  `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // the version that the other fields describe
-	Updated       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated,proto3" json:"updated,omitempty"`  // when that version was created
-	Rows          int64                  `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`       // number of rows
-	Bytes         int64                  `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`     // size of the Parquet files
-	Files         int32                  `protobuf:"varint,7,opt,name=files,proto3" json:"files,omitempty"`     // number of Parquet files
-	Columns       []*TableColumn         `protobuf:"bytes,8,rep,name=columns,proto3" json:"columns,omitempty"`  // in the table's order
-	Schema        []byte                 `protobuf:"bytes,9,opt,name=schema,proto3" json:"schema,omitempty"`    // the columns in the compiler's JSON form
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Herd            string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                                               // herd that owns the table
+	Name            string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                               // TABLE or SCHEMA.TABLE
+	Version         int32                  `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`                                        // the version that the other fields describe
+	Updated         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated,proto3" json:"updated,omitempty"`                                         // when that version was created
+	Rows            int64                  `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`                                              // number of rows
+	Bytes           int64                  `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`                                            // size of the Parquet files
+	Files           int32                  `protobuf:"varint,7,opt,name=files,proto3" json:"files,omitempty"`                                            // number of Parquet files
+	Columns         []*TableColumn         `protobuf:"bytes,8,rep,name=columns,proto3" json:"columns,omitempty"`                                         // in the table's order
+	Schema          []byte                 `protobuf:"bytes,9,opt,name=schema,proto3" json:"schema,omitempty"`                                           // the columns in the compiler's JSON form
+	PartitionBy     string                 `protobuf:"bytes,10,opt,name=partition_by,json=partitionBy,proto3" json:"partition_by,omitempty"`             // hour, day, week or month; empty if the table is not partitioned
+	PartitionZone   string                 `protobuf:"bytes,11,opt,name=partition_zone,json=partitionZone,proto3" json:"partition_zone,omitempty"`       // time zone of the partitions; empty means UTC
+	PartitionColumn string                 `protobuf:"bytes,12,opt,name=partition_column,json=partitionColumn,proto3" json:"partition_column,omitempty"` // the column that decides the partition of a row
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ManagedTable) Reset() {
@@ -131,6 +134,27 @@ func (x *ManagedTable) GetSchema() []byte {
 	return nil
 }
 
+func (x *ManagedTable) GetPartitionBy() string {
+	if x != nil {
+		return x.PartitionBy
+	}
+	return ""
+}
+
+func (x *ManagedTable) GetPartitionZone() string {
+	if x != nil {
+		return x.PartitionZone
+	}
+	return ""
+}
+
+func (x *ManagedTable) GetPartitionColumn() string {
+	if x != nil {
+		return x.PartitionColumn
+	}
+	return ""
+}
+
 type TableColumn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // column name
@@ -193,15 +217,16 @@ func (x *TableColumn) GetPii() string {
 
 type TableVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       int32                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`    // counts from 1
-	Time          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`           // when the version was created
-	Operation     string                 `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"` // replace, append or restore
-	Restored      int32                  `protobuf:"varint,4,opt,name=restored,proto3" json:"restored,omitempty"`  // for a restore, the version whose rows it has
-	By            string                 `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`               // the owner of the run, or the principal who restored
-	Run           string                 `protobuf:"bytes,6,opt,name=run,proto3" json:"run,omitempty"`             // ID of the run that wrote the version, which may have been deleted since
-	Pipeline      string                 `protobuf:"bytes,7,opt,name=pipeline,proto3" json:"pipeline,omitempty"`   // name of that run's pipeline
-	Rows          int64                  `protobuf:"varint,8,opt,name=rows,proto3" json:"rows,omitempty"`          // number of rows in the table
-	Bytes         int64                  `protobuf:"varint,9,opt,name=bytes,proto3" json:"bytes,omitempty"`        // size of the table's Parquet files
+	Version       int32                  `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`     // counts from 1
+	Time          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`            // when the version was created
+	Operation     string                 `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`  // replace, append, overwrite or restore
+	Restored      int32                  `protobuf:"varint,4,opt,name=restored,proto3" json:"restored,omitempty"`   // for a restore, the version whose rows it has
+	By            string                 `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`                // the owner of the run, or the principal who restored
+	Run           string                 `protobuf:"bytes,6,opt,name=run,proto3" json:"run,omitempty"`              // ID of the run that wrote the version, which may have been deleted since
+	Pipeline      string                 `protobuf:"bytes,7,opt,name=pipeline,proto3" json:"pipeline,omitempty"`    // name of that run's pipeline
+	Rows          int64                  `protobuf:"varint,8,opt,name=rows,proto3" json:"rows,omitempty"`           // number of rows in the table
+	Bytes         int64                  `protobuf:"varint,9,opt,name=bytes,proto3" json:"bytes,omitempty"`         // size of the table's Parquet files
+	Partition     string                 `protobuf:"bytes,10,opt,name=partition,proto3" json:"partition,omitempty"` // for an overwrite, the name of the partition
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -297,6 +322,13 @@ func (x *TableVersion) GetBytes() int64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *TableVersion) GetPartition() string {
+	if x != nil {
+		return x.Partition
+	}
+	return ""
 }
 
 type ListTablesRequest struct {
@@ -861,7 +893,7 @@ var File_runink_v1_tables_proto protoreflect.FileDescriptor
 
 const file_runink_v1_tables_proto_rawDesc = "" +
 	"\n" +
-	"\x16runink/v1/tables.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x90\x02\n" +
+	"\x16runink/v1/tables.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x85\x03\n" +
 	"\fManagedTable\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -871,11 +903,15 @@ const file_runink_v1_tables_proto_rawDesc = "" +
 	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\x12\x14\n" +
 	"\x05files\x18\a \x01(\x05R\x05files\x120\n" +
 	"\acolumns\x18\b \x03(\v2\x16.runink.v1.TableColumnR\acolumns\x12\x16\n" +
-	"\x06schema\x18\t \x01(\fR\x06schema\"G\n" +
+	"\x06schema\x18\t \x01(\fR\x06schema\x12!\n" +
+	"\fpartition_by\x18\n" +
+	" \x01(\tR\vpartitionBy\x12%\n" +
+	"\x0epartition_zone\x18\v \x01(\tR\rpartitionZone\x12)\n" +
+	"\x10partition_column\x18\f \x01(\tR\x0fpartitionColumn\"G\n" +
 	"\vTableColumn\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x10\n" +
-	"\x03pii\x18\x03 \x01(\tR\x03pii\"\xfa\x01\n" +
+	"\x03pii\x18\x03 \x01(\tR\x03pii\"\x98\x02\n" +
 	"\fTableVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x05R\aversion\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1c\n" +
@@ -885,7 +921,9 @@ const file_runink_v1_tables_proto_rawDesc = "" +
 	"\x03run\x18\x06 \x01(\tR\x03run\x12\x1a\n" +
 	"\bpipeline\x18\a \x01(\tR\bpipeline\x12\x12\n" +
 	"\x04rows\x18\b \x01(\x03R\x04rows\x12\x14\n" +
-	"\x05bytes\x18\t \x01(\x03R\x05bytes\"'\n" +
+	"\x05bytes\x18\t \x01(\x03R\x05bytes\x12\x1c\n" +
+	"\tpartition\x18\n" +
+	" \x01(\tR\tpartition\"'\n" +
 	"\x11ListTablesRequest\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\"E\n" +
 	"\x12ListTablesResponse\x12/\n" +

@@ -28,7 +28,7 @@ func NewSpec(req *apiv1.SubmitRunRequest, p *plan.Plan) (*model.Spec, error) {
 		return nil, errs.E(errs.Invalid, op, "the bundle was built for herd %s, not %s", p.Herd, req.Herd).
 			WithField("herd").WithHint("submit it with --herd %s, or change @herd and rebuild the bundle", p.Herd)
 	}
-	params, err := rule.Params(p.Params, req.Params)
+	params, err := rule.Params(p, req.Params)
 	if paramErr, ok := errors.AsType[*rule.ParamError](err); ok {
 		return nil, errs.E(errs.Invalid, op, "%w", err).WithField("params."+paramErr.Name).WithHint("%s", paramErr.Hint)
 	}
@@ -116,7 +116,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 				continue
 			}
 			if b.ManagedTable() != "" && inputByBlock[b.Name] == nil {
-				s.TableReads = append(s.TableReads, model.TableRead{Block: b.Name, Table: b.ManagedTable(), Version: b.TableVersion, Columns: b.TableColumns})
+				s.TableReads = append(s.TableReads, model.TableRead{Block: b.Name, Table: b.ManagedTable(), Version: b.TableVersion, Columns: b.TableColumns, Range: b.Range})
 				continue
 			}
 			if !isSupported {

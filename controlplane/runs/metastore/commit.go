@@ -14,7 +14,11 @@ import (
 )
 
 // MaxFiles limits the files of a version, because every slice that reads it fetches them all, one after another.
-const MaxFiles = 2000
+// MaxPartitionFiles limits those that a run reads from a partitioned table without a range.
+const (
+	MaxFiles          = 2000
+	MaxPartitionFiles = 20_000
+)
 
 // Write is a sink that writes a table.
 type Write struct {
@@ -24,6 +28,9 @@ type Write struct {
 	Schema  table.Schema `json:"schema"`
 	// Rewrites is the result of table.Rewrites.
 	Rewrites bool `json:"rewrites,omitempty"`
+	// Layout and Partition, which has no contents, are set if the sink overwrites a partition.
+	Layout    *table.Layout `json:"layout,omitempty"`
+	Partition *Partition    `json:"partition,omitempty"`
 }
 
 func compactionHint(n Name) string {
@@ -33,10 +40,13 @@ func compactionHint(n Name) string {
 // Check returns the error that Commit would return now because of the table's columns or files.
 func (w *Write) Check(r barn.Reader, herd string) (warnings []string, err error) {
 	t, exists, err := Find(r, Name{herd, w.Table})
-	if err != nil || !exists || !w.Appends {
+	if err != nil || !exists {
 		return nil, err
 	}
-	if t.Size.Files >= MaxFiles*9/10 {
+	if err := t.Layout.CheckWriter(t.Table, w.Layout); err != nil || !w.Appends && w.Layout == nil {
+		return nil, err
+	}
+	if w.Appends && t.Size.Files >= MaxFiles*9/10 {
 		warnings = append(warnings, fmt.Sprintf("table %s has %d of at most %d files; %s", t.Table, t.Size.Files, MaxFiles, compactionHint(t.Name)))
 	}
 	_, err = w.appendedSchema(&t)
@@ -44,7 +54,7 @@ func (w *Write) Check(r barn.Reader, herd string) (warnings []string, err error)
 }
 
 func (w *Write) appendedSchema(t *Table) (table.Schema, error) {
-	if t.Size.Files >= MaxFiles {
+	if w.Appends && t.Size.Files >= MaxFiles {
 		return t.Schema, errs.E(errs.Invalid, "append to table "+t.Table, "it has %d files, which is the limit", t.Size.Files).WithHint("%s", compactionHint(t.Name))
 	}
 	return t.Schema.Append(t.Table, w.Schema)
@@ -59,16 +69,28 @@ func (w *Write) Commit(tx *barn.Tx, m barn.Meta, run *model.Spec, parts []model.
 	if err != nil {
 		return err
 	}
-	if w.Rewrites {
-		if err := checkNotOvertaken(run, &t); err != nil {
-			return err
-		}
+	if err := t.Layout.CheckWriter(t.Table, w.Layout); exists && err != nil {
+		return err
 	}
 	v := Version{Operation: OpReplace, By: run.Owner, Run: run.ID, Pipeline: run.Name, Schema: &w.Schema}
 	for _, p := range parts {
 		if p.Block == w.Block {
 			v.Files = append(v.Files, File{Digest: p.Digest, Rows: p.Rows, Bytes: p.Bytes})
 		}
+	}
+	read := w.versionRead(run)
+	if w.Layout != nil {
+		if !exists {
+			t.Name, t.Schema = name, w.Schema
+		}
+		if t.Schema, err = w.appendedSchema(&t); err != nil {
+			return err
+		}
+		t.Layout = w.Layout // It may begin at another time.
+		return t.overwrite(tx, m, v, *w.Partition, read)
+	}
+	if read != 0 && read != t.Latest {
+		return table.Overtaken(t.Table, read, t.Latest)
 	}
 	if w.Appends {
 		v.Operation = OpAppend
@@ -87,25 +109,22 @@ func (w *Write) Commit(tx *barn.Tx, m barn.Meta, run *model.Spec, parts []model.
 	return t.advance(tx, m, v)
 }
 
-// checkNotOvertaken compares with the newest version that the run reads, because its other sources name older ones.
-func checkNotOvertaken(run *model.Spec, t *Table) error {
-	read := 0
+// versionRead returns the version from which the new rows derive, or 0. It is the newest that the run reads, because its
+// other sources name older ones.
+func (w *Write) versionRead(run *model.Spec) (read int) {
 	for _, source := range run.TableReads {
-		if source.Table == t.Table {
+		if w.Rewrites && source.Table == w.Table {
 			read = max(read, source.Version)
 		}
 	}
-	if read != 0 && read != t.Latest {
-		return table.Overtaken(t.Table, read, t.Latest)
-	}
-	return nil
+	return read
 }
 
 // advance stores v as the next version. t must have the schema of v, and the size of its parent.
 func (t *Table) advance(tx *barn.Tx, m barn.Meta, v Version) error {
 	t.Latest++
 	t.Oldest, t.Commit, t.Updated, t.Size = max(t.Oldest, 1), m.Index, m.Time, t.Size.with(v.Files)
-	v.Number, v.Time = t.Latest, m.Time
+	v.Number, v.Time, v.Commit = t.Latest, m.Time, m.Index
 	for _, f := range v.Files {
 		artifacts.Ref(tx, f.Digest, t.owner())
 	}
@@ -123,11 +142,15 @@ func Restore(tx *barn.Tx, m barn.Meta, n Name, number int) (Table, error) {
 	if err := t.CheckVersion(number); err != nil {
 		return t, err
 	}
+	if t.Layout != nil {
+		err := t.restorePartitions(tx, m, number)
+		return t, err
+	}
 	content, err := ContentOf(tx, n, number)
 	if err != nil {
 		return t, err
 	}
 	t.Schema, t.Size = content.Schema.WithMarks(t.Schema.Marks()), content.Size
-	err = t.advance(tx, m, Version{Operation: OpRestore, By: m.Principal, Parent: number, Schema: &t.Schema})
+	err = t.advance(tx, m, Version{Operation: OpRestore, By: m.Principal, Parent: number, Restored: number, Schema: &t.Schema})
 	return t, err
 }

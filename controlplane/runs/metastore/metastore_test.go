@@ -163,7 +163,7 @@ func (m *machine) ReplaceFile(t *rapid.T) {
 	m.drawVersion(t)
 	pair := rapid.SliceOfNDistinct(rapid.SampledFrom(digests), 2, 2, rapid.ID).Draw(t, "files")
 	with := metastore.File{Digest: pair[1], Rows: 1, Bytes: 1}
-	if !m.unlessRead(t, func(tx *barn.Tx, _ barn.Meta) error { return metastore.ReplaceFile(tx, m.name, pair[0], with) }) {
+	if !m.unlessRead(t, func(tx *barn.Tx, _ barn.Meta) error { return metastore.ReplaceFile(tx, m.name, "", pair[0], with) }) {
 		return
 	}
 	for i, v := range m.versions {

@@ -51,6 +51,10 @@ func Resolve(r barn.Reader, run *model.Spec) (reads []model.TableRead, bytes int
 		if err := cmp.Or(err, schema.CheckReader(t.Table, read.Columns)); err != nil {
 			return nil, 0, errs.Wrap("source "+read.Block, err)
 		}
+		if t.Layout != nil && t.Size.Files > MaxPartitionFiles && (read.Range == nil || read.Range.Column != t.Layout.Column) {
+			return nil, 0, errs.E(errs.Invalid, "source "+read.Block, "table %s has %d files, but a run can read at most %d", t.Table, t.Size.Files, MaxPartitionFiles).
+				WithHint("read it in a pipeline with @partitioned, and limit %s to the partition", t.Layout.Column)
+		}
 		read.Columns = nil
 		reads, bytes = append(reads, read), bytes+t.Size.Bytes
 	}

@@ -48,6 +48,9 @@ type Table struct {
 	Updated time.Time    `json:"updated"`
 	Schema  table.Schema `json:"schema"`
 	Size    Size         `json:"size"`
+	// Layout is set if the table is partitioned. Empty is then a file without rows, if any run has written one.
+	Layout *table.Layout `json:"layout,omitempty"`
+	Empty  *File         `json:"empty,omitempty"`
 }
 
 // Size is the size of a version, including its ancestors.
@@ -64,6 +67,11 @@ func (s Size) with(files []File) Size {
 	return s
 }
 
+func (s Size) without(files []File) Size {
+	removed := Size{}.with(files)
+	return Size{s.Rows - removed.Rows, s.Bytes - removed.Bytes, s.Files - removed.Files}
+}
+
 // File is a Parquet file.
 type File struct {
 	Digest string `json:"digest"`
@@ -73,9 +81,10 @@ type File struct {
 
 // The values of Version.Operation.
 const (
-	OpReplace = "replace"
-	OpAppend  = "append"
-	OpRestore = "restore"
+	OpReplace   = "replace"
+	OpAppend    = "append"
+	OpRestore   = "restore"
+	OpOverwrite = "overwrite"
 )
 
 // Version is one change of a table. Its record outlives its expiry for as long as a later version descends from it.
@@ -91,6 +100,12 @@ type Version struct {
 	Files  []File `json:"files,omitempty"`
 	// Schema is nil if it equals that of the parent.
 	Schema *table.Schema `json:"schema,omitempty"`
+	// Commit is the log index of the entry that created the version. Restored is the version whose rows a restore has.
+	Commit   uint64 `json:"commit"`
+	Restored int    `json:"restored,omitempty"`
+	// A version of a partitioned table has these, and neither a parent, files nor a schema. A restore has no Partition.
+	Partition string `json:"partition,omitempty"`
+	Size      *Size  `json:"size,omitempty"`
 }
 
 // Find returns a table, if it exists.
@@ -139,7 +154,17 @@ type Content struct {
 	Size   Size
 }
 
-// ContentOf returns the content of a version, which must not have expired.
+// Files returns the files of a version, in the order of their rows. It may omit those that have no row in an interval,
+// which may be nil.
+func (t *Table) Files(r barn.Reader, number int, within *Interval) ([]File, error) {
+	if t.Layout != nil {
+		return t.partitionFiles(r, number, within)
+	}
+	content, err := ContentOf(r, t.Name, number)
+	return content.Files, err
+}
+
+// ContentOf returns the content of a version, which must not have expired, of a table that is not partitioned.
 func ContentOf(r barn.Reader, n Name, number int) (c Content, _ error) {
 	var chain []Version
 	for number != 0 {
@@ -172,7 +197,7 @@ func Marks(r barn.Reader, n Name, number int) ([]plan.Field, error) {
 //
 // Errors: as for CheckVersion.
 func (t *Table) SchemaOf(r barn.Reader, number int) (table.Schema, error) {
-	if err := t.CheckVersion(number); err != nil || number == t.Latest {
+	if err := t.CheckVersion(number); err != nil || number == t.Latest || t.Layout != nil {
 		return t.Schema, err
 	}
 	content, err := ContentOf(r, t.Name, number)
@@ -187,14 +212,17 @@ type Entry struct {
 }
 
 // History returns all records of a table's versions, oldest first. That includes the expired ancestors of later versions.
-func History(r barn.Reader, n Name) ([]Entry, error) {
-	all, err := versions.List(r, n.key()+"/")
+func (t *Table) History(r barn.Reader) ([]Entry, error) {
+	all, err := versions.List(r, t.key()+"/")
 	history, byNumber := make([]Entry, len(all)), map[int]Entry{}
 	for i, v := range all {
 		parent := byNumber[v.Parent]
 		history[i] = Entry{Version: v, Schema: parent.Schema, Size: parent.Size.with(v.Files)}
 		if v.Schema != nil {
 			history[i].Schema = *v.Schema
+		}
+		if t.Layout != nil {
+			history[i].Schema, history[i].Size = t.Schema, *v.Size
 		}
 		byNumber[v.Number] = history[i]
 	}

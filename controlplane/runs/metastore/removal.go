@@ -42,9 +42,14 @@ func Expire(tx *barn.Tx, n Name, cutoff time.Time) error {
 	if err != nil || !exists {
 		return err
 	}
-	if t.Oldest, err = t.OldestToKeep(tx, cutoff); err != nil {
+	oldest, err := t.OldestToKeep(tx, cutoff)
+	if err == nil && t.Layout != nil {
+		err = t.expirePartitions(tx, oldest)
+	}
+	if err != nil {
 		return err
 	}
+	t.Oldest = oldest
 	return cmp.Or(n.removeVersionsBefore(tx, t.Oldest), tables.Put(tx, n.key(), t))
 }
 
@@ -84,14 +89,15 @@ func Drop(tx *barn.Tx, n Name) error {
 	}
 	tables.Delete(tx, n.key())
 	pins.DeleteAll(tx, n.key()+"/")
-	return n.removeVersionsBefore(tx, t.Latest+1)
+	return cmp.Or(t.dropPartitions(tx), n.removeVersionsBefore(tx, t.Latest+1))
 }
 
 // ReplaceFile puts a registered blob in the place of another, in all versions. It creates no version, and so starts no run.
+// partition is empty unless the table is partitioned.
 //
 // Errors: NotFound if the table or the new blob does not exist; Conflict if a run is reading the table, because all its tasks
 // must see the same files.
-func ReplaceFile(tx *barn.Tx, n Name, old string, with File) error {
+func ReplaceFile(tx *barn.Tx, n Name, partition, old string, with File) error {
 	const op = "replace a file of a table"
 	t, err := Read(tx, n)
 	if err := cmp.Or(err, CheckUnread(tx, op, n)); err != nil {
@@ -100,16 +106,18 @@ func ReplaceFile(tx *barn.Tx, n Name, old string, with File) error {
 	if _, isStored, err := artifacts.Lookup(tx, with.Digest); err != nil || !isStored {
 		return cmp.Or(err, error(errs.E(errs.NotFound, op, "%s is not stored", with.Digest)))
 	}
+	if t.Layout != nil {
+		return t.replacePartitionFile(tx, partition, old, with)
+	}
 	all, err := versions.List(tx, n.key()+"/")
 	if err != nil {
 		return err
 	}
 	for _, v := range all {
-		i := slices.IndexFunc(v.Files, func(f File) bool { return f.Digest == old })
-		if i < 0 {
+		var isReplaced bool
+		if v.Files, isReplaced = replaceAll(v.Files, old, with); !isReplaced {
 			continue
 		}
-		v.Files[i] = with
 		artifacts.Ref(tx, with.Digest, n.owner())
 		if err := versions.Put(tx, n.versionKey(v.Number), v); err != nil {
 			return err
@@ -119,4 +127,16 @@ func ReplaceFile(tx *barn.Tx, n Name, old string, with File) error {
 	latest, err := ContentOf(tx, n, t.Latest)
 	t.Size = latest.Size
 	return cmp.Or(err, tables.Put(tx, n.key(), t))
+}
+
+// replaceAll returns a copy of files in which others take the place of each file with a digest.
+func replaceAll(files []File, digest string, with ...File) (out []File, isReplaced bool) {
+	for _, f := range files {
+		if f.Digest == digest {
+			out, isReplaced = append(out, with...), true
+		} else {
+			out = append(out, f)
+		}
+	}
+	return out, isReplaced
 }

@@ -14,6 +14,8 @@ type TableRead struct {
 	Version int `json:"version,omitempty"`
 	// Columns is plan.Block.TableColumns until the version has been chosen.
 	Columns []plan.TableColumn `json:"columns,omitempty"`
+	// Range is plan.Block.Range.
+	Range *plan.TimeRange `json:"range,omitempty"`
 }
 
 // URI returns the table's name as a dataset.

@@ -16,7 +16,7 @@ func replacesAllRows(port dataset.Port) bool {
 	case b.IsStreaming():
 		return false
 	case b.Connector == nil:
-		return !b.Appends
+		return !b.Appends && b.Range == nil
 	case scheme == "s3" || scheme == "smb":
 		return dataset.LiteralPrefix(port.URI) == port.URI
 	}

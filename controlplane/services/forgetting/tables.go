@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/internal/data/rewrite"
+	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -20,13 +21,14 @@ const cmdReplaceTableFile = "forgetting.replace_table_file"
 // tableFileReplacement is the payload of cmdReplaceTableFile.
 type tableFileReplacement struct {
 	metastore.Name
-	Old  string         `json:"old"`
-	With metastore.File `json:"with"`
+	Partition string         `json:"partition,omitempty"`
+	Old       string         `json:"old"`
+	With      metastore.File `json:"with"`
 }
 
 func replaceTableFile(tx *barn.Tx, _ barn.Meta, p tableFileReplacement) (bool, error) {
 	tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table})
-	err := metastore.ReplaceFile(tx, p.Name, p.Old, p.With)
+	err := metastore.ReplaceFile(tx, p.Name, p.Partition, p.Old, p.With)
 	return true, cmp.Or(err, artifacts.Erase(tx, p.Old))
 }
 
@@ -76,7 +78,7 @@ func (w *sweep) reportLateReaders(ctx context.Context) error {
 
 func (w *sweep) searchTable(ctx context.Context, v barn.View, t *metastore.Table) error {
 	uri := plan.TableScheme + t.Table
-	history, err := metastore.History(v, t.Name)
+	history, err := t.History(v)
 	if err != nil {
 		return err
 	}
@@ -89,14 +91,18 @@ func (w *sweep) searchTable(ctx context.Context, v barn.View, t *metastore.Table
 			marks = append(marks, e.Schema.Marks()...)
 		}
 	}
+	groups, err := fileGroups(v, t, history)
+	if err != nil {
+		return err
+	}
 	finding, isCleaned := &v1.ForgetResponse{Place: uri}, map[string]bool{}
-	for _, e := range history {
-		filter := w.sinkFilter(ctx, rewrite.Request{Sink: e.Schema.Sink(t.Table), Fields: e.Schema.WithMarks(marks).Fields})
-		for _, f := range e.Files {
+	for _, g := range groups {
+		filter := w.sinkFilter(ctx, rewrite.Request{Sink: g.schema.Sink(t.Table), Fields: g.schema.WithMarks(marks).Fields})
+		for _, f := range g.files {
 			if filter == nil || f.Rows == 0 || isCleaned[f.Digest] {
 				continue
 			}
-			dropped, err := w.cleanTableFile(ctx, t.Name, f.Digest, filter)
+			dropped, err := w.cleanTableFile(ctx, tableFileReplacement{Name: t.Name, Partition: g.partition, Old: f.Digest}, filter)
 			if err != nil {
 				return err
 			}
@@ -110,11 +116,34 @@ func (w *sweep) searchTable(ctx context.Context, v barn.View, t *metastore.Table
 	return w.send(finding)
 }
 
-func (w *sweep) cleanTableFile(ctx context.Context, name metastore.Name, digest string, filter rowFilter) (dropped int64, err error) {
-	res, clean, err := w.copyBlob(ctx, digest, filter, false)
+// fileGroup holds files of a table that were written together.
+type fileGroup struct {
+	schema    table.Schema
+	partition string
+	files     []metastore.File
+}
+
+func fileGroups(v barn.View, t *metastore.Table, history []metastore.Entry) (groups []fileGroup, _ error) {
+	for _, e := range history {
+		if len(e.Files) > 0 {
+			groups = append(groups, fileGroup{schema: e.Schema, files: e.Files})
+		}
+	}
+	partitions, err := metastore.Partitions(v, t.Name)
+	for _, p := range partitions {
+		for _, c := range p.Contents {
+			groups = append(groups, fileGroup{t.Schema, p.Name, c.Files})
+		}
+	}
+	return groups, err
+}
+
+// cleanTableFile completes and proposes a replacement, if the file has rows to drop.
+func (w *sweep) cleanTableFile(ctx context.Context, r tableFileReplacement, filter rowFilter) (dropped int64, err error) {
+	res, clean, err := w.copyBlob(ctx, r.Old, filter, false)
 	if err == nil && clean != nil {
-		with := metastore.File{Digest: clean.Digest, Rows: res.Kept, Bytes: clean.Size}
-		err = w.h.Propose(ctx, cmdReplaceTableFile, tableFileReplacement{Name: name, Old: digest, With: with}, "", nil)
+		r.With = metastore.File{Digest: clean.Digest, Rows: res.Kept, Bytes: clean.Size}
+		err = w.h.Propose(ctx, cmdReplaceTableFile, r, "", nil)
 	}
 	return res.Dropped, err
 }

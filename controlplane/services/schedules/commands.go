@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Command kinds. All are at version 1.
@@ -17,6 +18,9 @@ const (
 	CmdDelete  = "schedules.delete"
 	CmdStop    = "schedules.stop"
 	CmdAdvance = "schedules.advance"
+
+	CmdBackfill         = "schedules.backfill"
+	CmdUpdatePartitions = "schedules.update_partitions"
 )
 
 // Principal is the principal of the commands that the leader proposes itself.
@@ -35,6 +39,9 @@ func Register(reg *barn.Registry, h Hooks) {
 	reg.Handle(CmdDelete, 1, barn.JSONHandler(remove), barn.Since(2))
 	reg.Handle(CmdStop, 1, barn.JSONHandler(editHandler(stop)), barn.Since(2))
 	reg.Handle(CmdAdvance, 1, barn.JSONHandler(editHandler(func(s *Schedule, _ barn.Meta, c change) { s.Progress = c.Progress })), barn.Since(2), barn.Unaudited())
+	partitioned := barn.Since(feature.Partitions.Version())
+	reg.Handle(CmdBackfill, 1, barn.JSONHandler(updatePartitions), partitioned)
+	reg.Handle(CmdUpdatePartitions, 1, barn.JSONHandler(updatePartitions), partitioned, barn.Unaudited())
 }
 
 // putPayload is the payload of CmdPut.
@@ -79,6 +86,9 @@ func (h Hooks) put(tx *barn.Tx, m barn.Meta, p putPayload) (Schedule, error) {
 		}
 		updateRefs(tx, &old, artifacts.Unref)
 		s.Progress = old.Progress
+		if err := s.adoptPartitions(tx, &old.Definition); err != nil {
+			return s, err
+		}
 	}
 	updateRefs(tx, &s, artifacts.Ref)
 	s.Done, s.SkipReason = m.Time, ""
@@ -130,7 +140,7 @@ func remove(tx *barn.Tx, _ barn.Meta, c change) (Schedule, error) {
 	}
 	updateRefs(tx, &s, artifacts.Unref)
 	tx.Delete(key(s.Herd, s.Name))
-	return s, nil
+	return s, s.deletePartitions(tx, func(string) bool { return true })
 }
 
 func store(tx *barn.Tx, s *Schedule) error {

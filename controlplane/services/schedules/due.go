@@ -16,14 +16,19 @@ const (
 	maxFutureProgress = time.Hour
 )
 
+func (p *Progress) resetIfAhead(now time.Time) (wasAhead bool) {
+	if wasAhead = p.Done.After(now.Add(maxFutureProgress)); wasAhead {
+		p.Done, p.SweepUntil, p.Swept = now, time.Time{}, ""
+	}
+	return wasAhead
+}
+
 // due decides what the schedule should do at time now. runTime is the due time of the run to submit, or zero if no
 // run is due. progress is the progress to record, which does not include that run yet. busy reports whether the
 // previous run is still active; due calls it only if the answer is needed.
 func (s *Schedule) due(c *calendar.Calendar, now time.Time, busy func() (bool, error)) (runTime time.Time, progress Progress, err error) {
 	progress = s.Progress
-	if progress.Done.After(now.Add(maxFutureProgress)) {
-		progress.Done = now
-	}
+	progress.resetIfAhead(now)
 	runTime = progress.Deferred
 	if last := c.Last(progress.Done, now); !last.IsZero() {
 		progress.Done = last

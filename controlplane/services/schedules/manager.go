@@ -1,6 +1,7 @@
 package schedules
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -160,41 +161,77 @@ func (m *Manager) wakeOnTableChanges(ctx context.Context) error {
 func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedRuns []string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	v, err := m.cfg.Barn.View(ctx, barn.Stale)
+	v, all, err := m.localSchedules(ctx)
 	if err != nil {
 		return retryAfter, nil, err
 	}
-	all, err := List(v, "")
-	if err != nil {
-		return maxSleep, nil, err
-	}
 	sleep = maxSleep
+	isChanged, err := m.recordAllPartitions(ctx, v, all)
+	if err != nil {
+		sleep = retryAfter
+	}
+	if isChanged {
+		var verr error
+		if v, all, verr = m.localSchedules(ctx); verr != nil {
+			return retryAfter, nil, errors.Join(err, verr)
+		}
+	}
 	triggers := newTriggerGraph(v, all)
 	for _, s := range all {
-		lastRun := s.Run
-		nextDue, serr := m.processSchedule(ctx, v, &s, triggers)
-		if serr != nil {
+		runs, serr := m.runSchedule(ctx, v, &s, triggers)
+		awaitedRuns = append(awaitedRuns, runs...)
+		nextDue, terr := m.nextTime(&s)
+		if serr = cmp.Or(serr, terr); serr != nil {
 			err, sleep = errors.Join(err, serr), min(sleep, retryAfter)
-			continue
-		}
-		if !s.Deferred.IsZero() && s.state() == active || len(s.On) > 0 && (s.Run != lastRun || triggers.isRunning(&s)) {
-			awaitedRuns = append(awaitedRuns, s.Run)
-		}
-		if !nextDue.IsZero() {
+		} else if !nextDue.IsZero() {
 			sleep = min(sleep, max(0, nextDue.Sub(m.cfg.Clock.Now())))
 		}
 	}
 	return sleep, awaitedRuns, err
 }
 
-// processSchedule submits a schedule's due run, if any, and returns its next due time. The caller must hold mu.
-func (m *Manager) processSchedule(ctx context.Context, v barn.View, s *Schedule, triggers *triggerGraph) (nextDue time.Time, err error) {
-	if s.state() != active {
-		return nextDue, nil
+func (m *Manager) localSchedules(ctx context.Context) (v barn.View, all []Schedule, err error) {
+	if v, err = m.cfg.Barn.View(ctx, barn.Stale); err == nil {
+		all, err = List(v, "")
+	}
+	return v, all, err
+}
+
+// recordAllPartitions precedes all submissions, so that a reader sees what its writers have yet to do.
+func (m *Manager) recordAllPartitions(ctx context.Context, v barn.View, all []Schedule) (isChanged bool, err error) {
+	g := newTriggerGraph(v, all)
+	for i := range all {
+		if all[i].Partitioned != nil {
+			changed, serr := m.recordPartitions(ctx, v, g, &all[i])
+			isChanged, err = isChanged || changed, errors.Join(err, serr)
+		}
+	}
+	return isChanged, err
+}
+
+// runSchedule submits a schedule's due runs, and returns those of its runs whose end it must see. The caller must hold mu.
+func (m *Manager) runSchedule(ctx context.Context, v barn.View, s *Schedule, triggers *triggerGraph) (awaited []string, _ error) {
+	if s.Partitioned != nil {
+		return m.runPartitions(ctx, v, triggers, s)
+	}
+	lastRun := s.Run
+	if err := m.processSchedule(ctx, v, s, triggers); err != nil {
+		return nil, err
+	}
+	if !s.Deferred.IsZero() && s.state() == active || len(s.On) > 0 && (s.Run != lastRun || triggers.isRunning(s)) {
+		awaited = []string{s.Run}
+	}
+	return awaited, nil
+}
+
+// processSchedule submits the due run of a schedule without partitions, if any. The caller must hold mu.
+func (m *Manager) processSchedule(ctx context.Context, v barn.View, s *Schedule, triggers *triggerGraph) error {
+	if s.state() != active || s.Partitioned != nil {
+		return nil
 	}
 	run, progress, err := m.dueRun(v, s, triggers)
 	if err != nil {
-		return nextDue, err
+		return err
 	}
 	kind, stopReason := CmdAdvance, ""
 	if run != (dueRun{}) {
@@ -205,15 +242,23 @@ func (m *Manager) processSchedule(ctx context.Context, v barn.View, s *Schedule,
 			err = m.submit(ctx, v, s, run, &progress)
 		}
 		if err != nil && kind != CmdStop {
-			return nextDue, err
+			return err
 		}
 	}
-	if kind == CmdStop || progress != s.Progress {
-		if *s, err = m.propose(ctx, Principal, kind, "", change{Herd: s.Herd, Name: s.Name, Why: stopReason, Progress: progress}); err != nil {
-			return nextDue, err
-		}
+	if kind == CmdAdvance && progress == s.Progress {
+		return nil
 	}
-	return m.nextTime(s)
+	return m.record(ctx, kind, s, stopReason, progress)
+}
+
+// record proposes the leader's own change of a schedule, and replaces s with the result.
+func (m *Manager) record(ctx context.Context, kind string, s *Schedule, why string, progress Progress) error {
+	var changed Schedule
+	if err := m.propose(ctx, Principal, kind, "", change{Herd: s.Herd, Name: s.Name, Why: why, Progress: progress}, &changed); err != nil {
+		return err
+	}
+	*s = changed
+	return nil
 }
 
 // nextTime returns the next scheduled time, which is zero if the schedule has no times or is not active.
@@ -284,16 +329,12 @@ func (m *Manager) isRunActive(v barn.View, id string) (bool, error) {
 func (m *Manager) submit(ctx context.Context, v barn.View, s *Schedule, run dueRun, progress *Progress) error {
 	r, err := m.submitOnce(ctx, v, s, run)
 	progress.Deferred, progress.Seen = time.Time{}, max(progress.Seen, run.commit)
-	switch errs.KindOf(err) {
-	case errs.Invalid, errs.NotFound, errs.Denied, errs.Exhausted, errs.Unimplemented, errs.Conflict:
+	if isRejection(err) {
 		progress.SkipReason = "the run for " + run.time.Format(time.RFC3339) + " was rejected: " + cause(err)
 		return nil
 	}
 	if err != nil {
 		return err
-	}
-	for _, warning := range r.Warnings {
-		m.cfg.Log.Warn(warning, "herd", s.Herd, "schedule", s.Name, "run", r.Id)
 	}
 	progress.Run, progress.RunTime, progress.SkipReason = r.Id, run.time, ""
 	if len(s.On) == 0 {
@@ -308,18 +349,39 @@ func (m *Manager) submit(ctx context.Context, v barn.View, s *Schedule, run dueR
 	return nil
 }
 
-// submitOnce returns the run that an earlier leader has submitted without recording it, or else a new one.
+// isRejection reports whether a submission has failed for good.
+func isRejection(err error) bool {
+	switch errs.KindOf(err) {
+	case errs.Invalid, errs.NotFound, errs.Denied, errs.Exhausted, errs.Unimplemented, errs.Conflict:
+		return true
+	}
+	return false
+}
+
 func (m *Manager) submitOnce(ctx context.Context, v barn.View, s *Schedule, run dueRun) (*apiv1.Run, error) {
 	req := s.request(run.time)
 	if run.commit == 0 {
 		req.RequestId = "schedule " + s.Herd + "/" + s.Name + " " + run.time.UTC().Format(time.RFC3339)
-		return m.cfg.Runs.Submit(ctx, s.Owner.Principal, req)
+		return m.submitRequest(ctx, s, req)
 	}
 	// The ID does not name the change, because a later one may have followed. Two runs at once could commit in the wrong order.
 	req.RequestId = fmt.Sprintf("schedule %s/%s %d after %d", s.Herd, s.Name, s.Added.UnixNano(), s.Seen)
+	return m.submitOrAdopt(ctx, v, s, req)
+}
+
+func (m *Manager) submitRequest(ctx context.Context, s *Schedule, req *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
+	r, err := m.cfg.Runs.Submit(ctx, s.Owner.Principal, req)
+	for _, warning := range r.GetWarnings() {
+		m.cfg.Log.Warn(warning, "herd", s.Herd, "schedule", s.Name, "run", r.Id)
+	}
+	return r, err
+}
+
+// submitOrAdopt returns the run that an earlier leader has submitted without recording it, or else a new one.
+func (m *Manager) submitOrAdopt(ctx context.Context, v barn.View, s *Schedule, req *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
 	data, _, isSubmitted := v.StoredResult(ctx, lifecycle.CmdSubmit, s.Owner.Principal, req.RequestId)
 	if !isSubmitted {
-		return m.cfg.Runs.Submit(ctx, s.Owner.Principal, req)
+		return m.submitRequest(ctx, s, req)
 	}
 	var submitted lifecycle.Submitted
 	err := json.Unmarshal(data, &submitted)
@@ -341,19 +403,16 @@ func (d *Definition) request(due time.Time) *apiv1.SubmitRunRequest {
 	return req
 }
 
-func (m *Manager) propose(ctx context.Context, principal, kind, requestID string, payload any) (s Schedule, err error) {
+func (m *Manager) propose(ctx context.Context, principal, kind, requestID string, payload, result any) error {
 	data, err := json.Marshal(payload)
 	if err != nil {
-		return s, errs.E(errs.Internal, "encode "+kind, "%w", err)
+		return errs.E(errs.Internal, "encode "+kind, "%w", err)
 	}
 	res, err := m.cfg.Barn.Propose(ctx, barn.Command{
 		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: m.cfg.Clock.Now(),
 	})
 	if err != nil {
-		return s, err
+		return err
 	}
-	if err := json.Unmarshal(res.Data, &s); err != nil {
-		return s, errs.E(errs.Internal, "decode result of "+kind, "%w", err)
-	}
-	return s, nil
+	return errs.Wrap("decode result of "+kind, json.Unmarshal(res.Data, result))
 }

@@ -25,13 +25,14 @@ import (
 // testEnv is a Manager with a single-node Barn, a fake clock and fake runs. A run stays active until the test calls
 // finishRun.
 type testEnv struct {
-	t     *testing.T
-	b     *barn.Barn
-	m     *Manager
-	now   time.Time
-	sched plan.Schedule // schedule of the test pipeline
-	runs  []*apiv1.Run  // in submission order
-	ids   map[string]*apiv1.Run
+	t           *testing.T
+	b           *barn.Barn
+	m           *Manager
+	now         time.Time
+	sched       plan.Schedule // schedule of the test pipeline
+	partitioned *plan.Partitioning
+	runs        []*apiv1.Run // in submission order
+	ids         map[string]*apiv1.Run
 
 	submitErr error  // the error that Submit returns
 	authErr   error  // the error that Config.Authorize returns
@@ -98,7 +99,7 @@ func (w *testEnv) Now() time.Time                       { return w.now }
 func (w *testEnv) After(time.Duration) <-chan time.Time { return nil }
 
 func (w *testEnv) Plan(context.Context, string) (*plan.Plan, error) {
-	return &plan.Plan{Name: "sales", Schedule: &w.sched, Params: []plan.Param{{Name: plan.Scheduled, Type: "time", Required: true}}}, nil
+	return &plan.Plan{Name: "sales", Schedule: &w.sched, Partitioned: w.partitioned, Params: []plan.Param{{Name: plan.Scheduled, Type: "time", Required: true}}}, nil
 }
 
 func (w *testEnv) CheckScheduled(context.Context, string, *apiv1.SubmitRunRequest) (*apiv1.Run, error) {

@@ -36,7 +36,11 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 	if err != nil {
 		return nil, err
 	}
-	trial, err := m.cfg.Runs.CheckScheduled(ctx, o.Principal, d.request(m.cfg.Clock.Now().Truncate(time.Minute)))
+	first := d.request(m.cfg.Clock.Now().Truncate(time.Minute))
+	if d.Partitioned != nil {
+		first.Params[plan.ParamPartition] = d.Partitioned.Since
+	}
+	trial, err := m.cfg.Runs.CheckScheduled(ctx, o.Principal, first)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +63,7 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 		warnings = append(warnings, replaced...)
 		// Submit any run whose time has come under the old definition. A change of tables waits for the new one.
 		old.On = nil
-		if _, err := m.processSchedule(ctx, v, &old, nil); err != nil {
+		if err := m.processSchedule(ctx, v, &old, nil); err != nil {
 			m.cfg.Log.Warn("failed to submit a due run before replacing its schedule", "herd", d.Herd, "schedule", d.Name, "err", err)
 		}
 	} else if !errors.Is(err, errs.NotFound) {
@@ -102,20 +106,23 @@ func (m *Manager) buildDefinition(ctx context.Context, req *apiv1.PutScheduleReq
 	if err != nil {
 		return nil, err
 	}
-	if p.Schedule == nil {
+	if p.Schedule == nil && p.Partitioned == nil {
 		return nil, errs.E(errs.Invalid, op, "pipeline %s has no @schedule", p.Name).WithField("bundle_digest").
 			WithHint(`add @schedule("0 6 * * *") above Scenario: and rebuild the pipeline`)
 	}
-	if _, ok := req.Params[plan.Scheduled]; ok && p.HasScheduledParam() {
-		return nil, errs.E(errs.Invalid, op, "the schedule sets this parameter for each run").WithField("params." + plan.Scheduled).WithHint("omit the parameter")
+	for _, name := range p.ParamsOfSchedule() {
+		if _, ok := req.Params[name]; ok {
+			return nil, errs.E(errs.Invalid, op, "the schedule sets this parameter for each run").WithField("params." + name).WithHint("omit the parameter")
+		}
 	}
 	if len(req.Terms.GetDependencies()) > 0 {
 		return nil, errs.E(errs.Unimplemented, op, "scheduled runs cannot have dependencies").WithField("terms.dependencies").
 			WithHint("add the schedule after its dependencies have finished")
 	}
+	when := cmp.Or(p.Schedule, &plan.Schedule{}) // Without one, only backfills start runs.
 	d := &Definition{
 		Herd: req.Herd, Name: p.Name, Bundle: req.BundleDigest, Params: req.Params, HasScheduledParam: p.HasScheduledParam(),
-		Times: p.Schedule.Times, Zone: p.Schedule.Zone, Missed: p.Schedule.Missed, Overlap: p.Schedule.Overlap,
+		Times: when.Times, Zone: when.Zone, Missed: when.Missed, Overlap: when.Overlap, On: when.On, Partitioned: p.Partitioned,
 	}
 	if proto.Size(req.Terms) > 0 {
 		// Omit empty terms. A replica below state version 3 does not know the field and would drop it even if it is
@@ -125,10 +132,10 @@ func (m *Manager) buildDefinition(ctx context.Context, req *apiv1.PutScheduleReq
 	for _, in := range req.Inputs {
 		d.Inputs = append(d.Inputs, Input{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, URI: in.Uri})
 	}
-	if d.On = p.Schedule.On; len(d.On) > 0 {
+	if len(d.On) > 0 || d.Partitioned != nil {
 		d.Writes = p.ManagedTables(plan.KindSink)
 	}
-	if d.Times != "" || len(d.On) == 0 {
+	if d.Times != "" || len(d.On) == 0 && d.Partitioned == nil {
 		_, err = m.calendars.get(d)
 	}
 	return d, err
@@ -168,7 +175,7 @@ func (m *Manager) Resume(ctx context.Context, principal string, req *apiv1.Resum
 func (m *Manager) Delete(ctx context.Context, principal string, req *apiv1.DeleteScheduleRequest) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, err := m.propose(ctx, principal, CmdDelete, req.RequestId, change{Herd: req.Herd, Name: req.Name})
+	err := m.propose(ctx, principal, CmdDelete, req.RequestId, change{Herd: req.Herd, Name: req.Name}, &Schedule{})
 	m.wakeLead() // Other schedules may have been waiting for it.
 	return err
 }
@@ -214,8 +221,8 @@ func (m *Manager) view(ctx context.Context) (barn.View, error) {
 
 // change proposes a user's command and wakes Lead. The caller must hold mu.
 func (m *Manager) change(ctx context.Context, principal, kind, requestID string, payload any) (*apiv1.Schedule, error) {
-	s, err := m.propose(ctx, principal, kind, requestID, payload)
-	if err != nil {
+	var s Schedule
+	if err := m.propose(ctx, principal, kind, requestID, payload, &s); err != nil {
 		return nil, err
 	}
 	m.wakeLead()
@@ -250,7 +257,13 @@ func (m *Manager) messageIn(v barn.View, s *Schedule, triggers *triggerGraph) (*
 		return nil, err
 	}
 	out.Next = timestampOrNil(next)
-	if len(s.On) > 0 && out.State == active {
+	if s.Partitioned != nil {
+		summary, err := summarizePartitions(v, s)
+		if err != nil {
+			return nil, err
+		}
+		out.PartitionBy, out.Reason = s.Partitioned.By, cmp.Or(out.Reason, summary)
+	} else if len(s.On) > 0 && out.State == active {
 		change, waits, err := triggers.due(s)
 		if err != nil {
 			return nil, err

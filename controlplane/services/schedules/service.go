@@ -29,6 +29,9 @@ func Service(warnings func(context.Context, *v1.Run) []string) service.Definitio
 			v1.ScheduleService_Pause_FullMethodName:  {Allow: runners, Herd: service.InRequest},
 			v1.ScheduleService_Resume_FullMethodName: {Allow: runners, Herd: service.InRequest},
 			v1.ScheduleService_Delete_FullMethodName: {Allow: runners, Herd: service.InRequest},
+
+			v1.ScheduleService_Backfill_FullMethodName:       {Allow: runners, Herd: service.InRequest},
+			v1.ScheduleService_ListPartitions_FullMethodName: {Allow: viewers, Herd: service.InRequest},
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
 			authorize := func(v barn.View, o Owner, herd string) error { return AuthorizeOwner(h.Policy, v, o, herd) }
@@ -126,6 +129,16 @@ func (s *server) Resume(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1
 // Delete implements ScheduleService.
 func (s *server) Delete(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
 	return &v1.DeleteScheduleResponse{}, s.m.Delete(ctx, service.CallerOf(ctx).String(), req)
+}
+
+// Backfill implements ScheduleService.
+func (s *server) Backfill(ctx context.Context, req *v1.BackfillRequest) (*v1.BackfillResponse, error) {
+	return s.m.Backfill(ctx, service.CallerOf(ctx).String(), req)
+}
+
+// ListPartitions implements ScheduleService.
+func (s *server) ListPartitions(ctx context.Context, req *v1.ListSchedulePartitionsRequest) (*v1.ListSchedulePartitionsResponse, error) {
+	return s.m.ListPartitions(ctx, req)
 }
 
 // AuthorizeOwner returns nil if a schedule's owner could currently submit a run to the herd manually.

@@ -6,6 +6,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 const prefix = "/schedule/"
@@ -42,9 +43,11 @@ type Definition struct {
 	HasScheduledParam bool `json:"takes_time,omitempty"`
 	// Terms holds the scheduling options for each of the schedule's runs. The field requires state version 3.
 	Terms *apiv1.RunTerms `json:"terms,omitempty"`
-	// On is as in plan.Schedule, and requires feature.ManagedTables. Writes lists the pipeline's tables if On is not empty.
-	On     []string `json:"on,omitempty"`
-	Writes []string `json:"writes,omitempty"`
+	// On is as in plan.Schedule, and requires feature.ManagedTables. Writes lists the pipeline's tables if it has On
+	// or Partitioned, which requires feature.Partitions.
+	On          []string           `json:"on,omitempty"`
+	Writes      []string           `json:"writes,omitempty"`
+	Partitioned *plan.Partitioning `json:"partitioned,omitempty"`
 }
 
 // Input is a file that one of the pipeline's sources reads.
@@ -78,6 +81,12 @@ type Progress struct {
 	SkipReason string `json:"why,omitempty"`
 	// Seen is the log index up to which the changes of the tables in On have a run, or have had one rejected.
 	Seen uint64 `json:"seen,omitempty"`
+
+	// A sweep makes the partitions stale that have ended by SweepUntil, unless they have run since the log index
+	// SweepCommit. Swept is the last that it has passed.
+	SweepUntil  time.Time `json:"sweep_until,omitzero"`
+	SweepCommit uint64    `json:"sweep_commit,omitempty"`
+	Swept       string    `json:"swept,omitempty"`
 }
 
 // Schedule states.

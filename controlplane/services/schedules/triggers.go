@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // A schedule with on= is stale if one of those tables has changed since its last run was submitted. It runs once it is stale,
@@ -29,12 +30,18 @@ type tableChange struct {
 type triggerGraph struct {
 	r         barn.Reader
 	writers   map[metastore.Name][]*Schedule
-	blockers  map[*Schedule]string // the results of blockerOf
-	isVisited map[*Schedule]bool   // by findCycle
+	blockers  map[*Schedule]string                   // the results of blockerOf
+	isVisited map[*Schedule]bool                     // by findCycle
+	expected  map[*Schedule]map[string]expectedWrite // the results of expectedWrites
+	tables    map[metastore.Name]*metastore.Table
+	calendars map[plan.Partitioning]*plan.Calendar
 }
 
 func newTriggerGraph(r barn.Reader, all []Schedule) *triggerGraph {
-	g := &triggerGraph{r: r, writers: map[metastore.Name][]*Schedule{}, blockers: map[*Schedule]string{}, isVisited: map[*Schedule]bool{}}
+	g := &triggerGraph{
+		r: r, writers: map[metastore.Name][]*Schedule{}, blockers: map[*Schedule]string{}, isVisited: map[*Schedule]bool{},
+		expected: map[*Schedule]map[string]expectedWrite{}, tables: map[metastore.Name]*metastore.Table{}, calendars: map[plan.Partitioning]*plan.Calendar{},
+	}
 	for i := range all {
 		for _, table := range all[i].Writes {
 			name := metastore.Name{Herd: all[i].Herd, Table: table}
@@ -44,13 +51,27 @@ func newTriggerGraph(r barn.Reader, all []Schedule) *triggerGraph {
 	return g
 }
 
+// table returns a table of a schedule's herd. Its Latest is 0 if it does not exist.
+func (g *triggerGraph) table(s *Schedule, table string) (*metastore.Table, error) {
+	name := metastore.Name{Herd: s.Herd, Table: table}
+	if t := g.tables[name]; t != nil {
+		return t, nil
+	}
+	t, _, err := metastore.Find(g.r, name)
+	if err != nil {
+		return nil, err
+	}
+	t.Name, g.tables[name] = name, &t
+	return &t, nil
+}
+
 func (g *triggerGraph) lastChange(s *Schedule) (last tableChange, _ error) {
 	for _, name := range s.On {
-		t, exists, err := metastore.Find(g.r, metastore.Name{Herd: s.Herd, Table: name})
+		t, err := g.table(s, name)
 		if err != nil {
 			return last, err
 		}
-		if !exists {
+		if t.Latest == 0 {
 			last.missing = name
 		} else if t.Commit > last.commit {
 			last.commit, last.time = t.Commit, t.Updated
@@ -90,23 +111,30 @@ func (g *triggerGraph) blockerOf(s *Schedule) (string, error) {
 	}
 	g.blockers[s] = ""
 	for _, table := range s.On {
-		name := metastore.Name{Herd: s.Herd, Table: table}
-		t, _, err := metastore.Find(g.r, name)
+		t, err := g.table(s, table)
 		if err != nil {
 			return "", err
 		}
-		if t.Commit > s.Seen {
-			continue
+		if g.blockers[s], err = g.awaitedWrite(t, nil, s.Seen); g.blockers[s] != "" || err != nil {
+			return g.blockers[s], err
 		}
-		for _, writer := range g.writers[name] {
-			state, err := g.unfinishedWork(writer, &t)
-			if err != nil {
-				return "", err
+	}
+	return "", nil
+}
+
+// awaitedWrite says which write of a table a reader must wait for, or returns "". The reader has last read the table as of the
+// log index seen. within is nil if the reader has no partitions.
+func (g *triggerGraph) awaitedWrite(t *metastore.Table, within *plan.Period, seen uint64) (reason string, err error) {
+	for _, writer := range g.writers[t.Name] {
+		if writer.Partitioned != nil {
+			reason, err = g.awaitedPartition(writer, t, within, seen)
+		} else if t.Commit <= seen {
+			if reason, err = g.unfinishedWork(writer, t); reason != "" {
+				reason = fmt.Sprintf("waiting for table %s, because schedule %s %s", t.Table, writer.Name, reason)
 			}
-			if state != "" {
-				g.blockers[s] = fmt.Sprintf("waiting for table %s, because schedule %s %s", table, writer.Name, state)
-				return g.blockers[s], nil
-			}
+		}
+		if reason != "" || err != nil {
+			return reason, err
 		}
 	}
 	return "", nil

@@ -101,7 +101,7 @@ func (s *server) Get(ctx context.Context, req *v1.GetTableRequest) (*v1.ManagedT
 		if err := t.CheckVersion(number); err != nil {
 			return nil, err
 		}
-		history, err := metastore.History(v, t.Name)
+		history, err := t.History(v)
 		if err != nil {
 			return nil, err
 		}
@@ -119,10 +119,14 @@ func (s *server) Get(ctx context.Context, req *v1.GetTableRequest) (*v1.ManagedT
 }
 
 func summaryOf(t *metastore.Table) *v1.ManagedTable {
-	return &v1.ManagedTable{
+	out := &v1.ManagedTable{
 		Herd: t.Herd, Name: t.Table, Version: int32(t.Latest), Updated: timestamppb.New(t.Updated),
 		Rows: t.Size.Rows, Bytes: t.Size.Bytes, Files: int32(t.Size.Files),
 	}
+	if l := t.Layout; l != nil {
+		out.PartitionBy, out.PartitionZone, out.PartitionColumn = l.By, l.Zone, l.Column
+	}
+	return out
 }
 
 // withColumns only shows the catalog's marks. A bundle that contained them would report them again, after they have been removed.
@@ -140,20 +144,16 @@ func (s *server) History(ctx context.Context, req *v1.TableHistoryRequest) (*v1.
 	if err != nil {
 		return nil, err
 	}
-	history, err := metastore.History(v, t.Name)
+	history, err := t.History(v)
 	out := &v1.TableHistoryResponse{}
 	for _, e := range slices.Backward(history) {
 		if e.Number < t.Oldest {
 			break
 		}
-		version := &v1.TableVersion{
+		out.Versions = append(out.Versions, &v1.TableVersion{
 			Version: int32(e.Number), Time: timestamppb.New(e.Time), Operation: e.Operation, By: e.By, Run: e.Run, Pipeline: e.Pipeline,
-			Rows: e.Size.Rows, Bytes: e.Size.Bytes,
-		}
-		if e.Operation == metastore.OpRestore {
-			version.Restored = int32(e.Parent)
-		}
-		out.Versions = append(out.Versions, version)
+			Rows: e.Size.Rows, Bytes: e.Size.Bytes, Restored: int32(e.Restored), Partition: e.Partition,
+		})
 	}
 	return out, err
 }

@@ -23,6 +23,8 @@ type site struct {
 	// gates holds, by text, channels that slices wait for. failing holds the texts for which slices fail.
 	gates   map[string]chan struct{}
 	failing map[string]bool
+	// transform, if set, computes the output of a slice from the content of its tables.
+	transform func(params map[string]string, input string) (output string, ok bool)
 }
 
 func newSite(c *inprocess.Cluster) *site {
@@ -37,7 +39,7 @@ func newSite(c *inprocess.Cluster) *site {
 func (s *site) work(ctx context.Context, as *v1.SliceAssignment) inprocess.Exit {
 	text := as.Params["text"]
 	s.mu.Lock()
-	gate, fails := s.gates[text], s.failing[text]
+	gate, fails, transform := s.gates[text], s.failing[text], s.transform
 	s.mu.Unlock()
 	if gate != nil {
 		select {
@@ -54,6 +56,10 @@ func (s *site) work(ctx context.Context, as *v1.SliceAssignment) inprocess.Exit 
 			return inprocess.Exit{Exit: &v1.SliceExit{Reason: "launch_failed", Kind: "unavailable", Message: err.Error()}}
 		}
 		text += content
+	}
+	if transform != nil {
+		output, ok := transform(as.Params, strings.TrimPrefix(text, as.Params["text"]))
+		text, fails = output, !ok
 	}
 	if fails {
 		return inprocess.Exit{Exit: &v1.SliceExit{Reason: "exit", Code: 1, Kind: "invalid", Message: "injected"}}
@@ -100,6 +106,7 @@ type pipeline struct {
 	appends       bool
 	column        plan.Field // the default is a string named a
 	on            []string
+	partitioned   *plan.Partitioning
 }
 
 func (p pipeline) plan() *plan.Plan {
@@ -122,6 +129,11 @@ func (p pipeline) plan() *plan.Plan {
 	for _, name := range p.writes {
 		sinks = append(sinks, plan.Block{Name: "to-" + name, Kind: plan.KindSink, URI: plan.TableScheme + name, Format: "parquet", In: []string{"row"}, Appends: p.appends})
 	}
+	if out.Partitioned = p.partitioned; p.partitioned != nil {
+		out.Params = append(out.Params, plan.PartitionParamDeclarations()...)
+		limitToPartition(sources[1:])
+		limitToPartition(sinks[1:])
+	}
 	out.Blocks, out.Edges, out.Slices[0].Blocks = append(sources, sinks...), nil, nil
 	for _, b := range out.Blocks {
 		out.Slices[0].Blocks = append(out.Slices[0].Blocks, b.Name)
@@ -132,6 +144,12 @@ func (p pipeline) plan() *plan.Plan {
 		}
 	}
 	return out
+}
+
+func limitToPartition(blocks []plan.Block) {
+	for i := range blocks {
+		blocks[i].Range = &plan.TimeRange{Column: "a", From: plan.ParamStart, To: plan.ParamEnd}
+	}
 }
 
 func (s *site) tables() v1.TableServiceClient { return v1.NewTableServiceClient(s.Operator()) }

@@ -123,6 +123,41 @@ func (s Schema) Append(table string, added Schema) (Schema, error) {
 	return s.WithMarks(added.Marks()), nil
 }
 
+// Layout says how a table is partitioned. It cannot change.
+type Layout struct {
+	plan.Partitioning
+	Column string `json:"column"`
+	// IsLocal is the result of plan.TimeRange.IsLocal.
+	IsLocal bool `json:"local,omitempty"`
+}
+
+// LayoutOf returns the layout that a sink gives its table, or nil if it does not overwrite a partition.
+func LayoutOf(p *plan.Plan, sink *plan.Block) *Layout {
+	if sink.Range == nil {
+		return nil
+	}
+	l := &Layout{Partitioning: *p.Partitioned, Column: sink.Range.Column, IsLocal: sink.Range.IsLocal()}
+	l.Lookback = 0
+	return l
+}
+
+// String describes a layout, which may be nil.
+func (l *Layout) String() string {
+	if l == nil {
+		return "not partitioned"
+	}
+	return "partitioned " + l.Partitioning.String() + " on column " + l.Column
+}
+
+// CheckWriter returns an Invalid error unless a sink has the layout of its table. Both may be nil.
+func (l *Layout) CheckWriter(table string, sink *Layout) error {
+	if l.String() == sink.String() {
+		return nil
+	}
+	return errs.E(errs.Invalid, "write table "+table, "the table is %s, but the sink is %s", l, sink).
+		WithHint("write another table, or drop this one first; only mode=overwrite writes a partitioned table")
+}
+
 // Info is what the compiler knows about a version.
 type Info struct {
 	Schema Schema

@@ -43,7 +43,7 @@ func TestParams(t *testing.T) {
 	if bad, ok := err.(*ParamError); !ok || !strings.Contains(bad.Hint, "f, d, b, t") {
 		t.Errorf("unknown parameter: got %#v, want a ParamError whose hint lists the parameters", err)
 	}
-	if _, err := Params([]plan.Param{{Name: "n", Type: "int", Required: true}}, nil); err == nil {
+	if _, err := Params(&plan.Plan{Params: []plan.Param{{Name: "n", Type: "int", Required: true}}}, nil); err == nil {
 		t.Error("a missing required parameter was accepted")
 	}
 }

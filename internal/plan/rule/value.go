@@ -3,6 +3,7 @@ package rule
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"strconv"
 	"strings"
@@ -163,7 +164,12 @@ func bitSize(typ string) int {
 // Params validates the values given for a plan's parameters and fills in defaults.
 //
 // Errors: *ParamError, which names the parameter.
-func Params(declared []plan.Param, values map[string]string) (map[string]string, error) {
+func Params(p *plan.Plan, values map[string]string) (map[string]string, error) {
+	values, err := withPartition(p.Partitioned, values)
+	if err != nil {
+		return nil, err
+	}
+	declared := p.Params
 	out := make(map[string]string, len(declared))
 	names := make([]string, len(declared))
 	for i, d := range declared {
@@ -196,6 +202,34 @@ func Params(declared []plan.Param, values map[string]string) (map[string]string,
 		return nil, &ParamError{unknown, fmt.Sprintf("the pipeline has no parameter %q", unknown), hint}
 	}
 	return out, nil
+}
+
+// withPartition adds the parameters that follow from the name of a partition.
+func withPartition(partitioning *plan.Partitioning, values map[string]string) (map[string]string, error) {
+	if partitioning == nil {
+		return values, nil
+	}
+	calendar, err := partitioning.Calendar()
+	if err != nil {
+		return nil, &ParamError{plan.ParamPartition, err.Error(), "compile the pipeline again"}
+	}
+	hint := fmt.Sprintf("pass --param %s=%s, or a later %s", plan.ParamPartition, calendar.First.Name, partitioning.By)
+	name, ok := values[plan.ParamPartition]
+	if !ok {
+		return nil, &ParamError{plan.ParamPartition, "a run of a partitioned pipeline needs a partition", hint}
+	}
+	partition, err := calendar.Named(name)
+	if err != nil {
+		return nil, &ParamError{plan.ParamPartition, err.Error(), hint}
+	}
+	all := partition.Params()
+	for _, name := range plan.PartitionParams {
+		if given, ok := values[name]; ok && given != all[name] {
+			return nil, &ParamError{name, "the partition sets this parameter", "omit it"}
+		}
+	}
+	maps.Copy(all, values)
+	return all, nil
 }
 
 // ParamError describes a problem with the parameter Name, with a hint on how to fix it.

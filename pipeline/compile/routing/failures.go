@@ -129,15 +129,15 @@ next:
 }
 
 // addSinkFailures records the failures of sinks that can reject rows. A sink can reject a row if its format cannot
-// represent a value, if a column that it uses in file names has no value, or if the external system may reject the
-// row.
+// represent a value, if a column that it uses in file names has no value, if the row lies outside its partition, or
+// if the external system may reject the row.
 func addSinkFailures(g *graph.Graph) {
 	for _, b := range g.Blocks {
 		if b.Kind != plan.KindSink || b.InSchema == nil {
 			continue
 		}
 		checkSinkColumnNames(g, b)
-		if f := formats.Find(b.Format); len(b.Files) > 0 || f != nil && slices.ContainsFunc(b.InSchema.Fields, f.Rejects) {
+		if f := formats.Find(b.Format); len(b.Files) > 0 || b.Range != nil || f != nil && slices.ContainsFunc(b.InSchema.Fields, f.Rejects) {
 			b.Failures = append(b.Failures, graph.Failure{Port: "rejected", Kinds: []string{"encode"}})
 		} else if f != nil && slices.ContainsFunc(b.InSchema.Fields, f.RarelyRejects) {
 			b.Failures, b.RareRejections = append(b.Failures, graph.Failure{Port: "rejected", Kinds: []string{"encode"}}), append(b.RareRejections, "encode")

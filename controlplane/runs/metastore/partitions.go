@@ -1,0 +1,269 @@
+package metastore
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/errs"
+)
+
+// The files of a partitioned table belong to its partitions, and not to its versions. A commit therefore reads and writes
+// one partition, however many the table has, and a replaced file can expire although other partitions are older.
+
+const partitions barn.Table[Partition] = "/tablepartition/"
+
+func (n Name) partitionKey(name string) string { return n.key() + "/" + name }
+
+// Partition holds the rows of one interval.
+type Partition struct {
+	Name string `json:"name"`
+	// From and To limit the values of the table's time column, which may be local times.
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+	// Commit is the log index of the last change.
+	Commit uint64 `json:"commit"`
+	// Submitted is the log index at which the last run that wrote the partition was submitted.
+	Submitted uint64 `json:"submitted,omitempty"`
+	// Contents has an entry for each change that an unexpired version can see, oldest first.
+	Contents []PartitionContent `json:"contents,omitempty"`
+}
+
+// PartitionContent is what a partition holds from a version on. No file is without rows, so no other partition has the
+// same file.
+type PartitionContent struct {
+	Version int    `json:"version"`
+	Files   []File `json:"files,omitempty"`
+}
+
+// indexAt returns the index of the content that a version sees, or -1.
+func (p *Partition) indexAt(version int) int {
+	at, isExact := slices.BinarySearchFunc(p.Contents, version, func(c PartitionContent, v int) int { return c.Version - v })
+	if isExact {
+		return at
+	}
+	return at - 1
+}
+
+func (p *Partition) filesAt(version int) []File {
+	if i := p.indexAt(version); i >= 0 {
+		return p.Contents[i].Files
+	}
+	return nil
+}
+
+// FindPartition returns a partition, if it has ever been written.
+func FindPartition(r barn.Reader, n Name, name string) (Partition, bool, error) {
+	return partitions.Get(r, n.partitionKey(name))
+}
+
+// Partitions returns the partitions of a table in the order of time.
+func Partitions(r barn.Reader, n Name) ([]Partition, error) { return partitions.List(r, n.key()+"/") }
+
+// Change is the latest commit to a partition.
+type Change struct {
+	Partition string
+	Commit    uint64
+}
+
+// ChangesSince returns the partitions that have changed after a log index. Its cost follows their number, unless a
+// restore or an expired version is among the changes.
+func (t *Table) ChangesSince(r barn.Reader, index uint64) (changes []Change, _ error) {
+	for number := t.Latest; number >= t.Oldest; number-- {
+		v, err := t.version(r, number)
+		if err != nil || v.Commit <= index {
+			return changes, err
+		}
+		if v.Partition == "" {
+			break
+		}
+		changes = append(changes, Change{v.Partition, v.Commit})
+	}
+	all, err := Partitions(r, t.Name)
+	changes = nil
+	for _, p := range all {
+		if p.Commit > index {
+			changes = append(changes, Change{p.Name, p.Commit})
+		}
+	}
+	return changes, err
+}
+
+// overwrite stores v as the next version, in which the files of v replace those of a partition.
+func (t *Table) overwrite(tx *barn.Tx, m barn.Meta, v Version, target Partition, readVersion int) error {
+	p, exists, err := FindPartition(tx, t.Name, target.Name)
+	if err != nil {
+		return err
+	}
+	if !exists {
+		p = target
+	}
+	if i := p.indexAt(t.Latest); readVersion != 0 && i >= 0 && p.Contents[i].Version > readVersion {
+		return table.Overtaken(t.Table, readVersion, t.Latest)
+	}
+	spec, _ := tx.Get(model.SpecPrefix + v.Run)
+	if spec.Created < p.Submitted { // Its code and its inputs may be older.
+		return errs.E(errs.Invalid, "write table "+t.Table, "a run that was submitted later has already written partition %s", p.Name).
+			WithHint("to replace its rows, run the partition again")
+	}
+	p.Submitted = spec.Created
+	if err := t.setPartition(tx, m, &p, t.withoutEmpty(tx, v.Files)); err != nil {
+		return err
+	}
+	v.Operation, v.Partition, v.Files, v.Schema, v.Size = OpOverwrite, p.Name, nil, nil, new(t.Size)
+	return t.advance(tx, m, v)
+}
+
+// withoutEmpty returns the files that have rows. It keeps one of the others as Table.Empty.
+func (t *Table) withoutEmpty(tx *barn.Tx, files []File) []File {
+	return slices.DeleteFunc(slices.Clone(files), func(f File) bool {
+		if f.Rows == 0 && t.Empty == nil {
+			t.Empty = &f
+			artifacts.Ref(tx, f.Digest, t.owner())
+		}
+		return f.Rows == 0
+	})
+}
+
+// setPartition gives a partition its content in the next version.
+func (t *Table) setPartition(tx *barn.Tx, m barn.Meta, p *Partition, files []File) error {
+	t.Size = t.Size.without(p.filesAt(t.Latest)).with(files)
+	p.Commit, p.Contents = m.Index, append(p.Contents, PartitionContent{t.Latest + 1, files})
+	for _, f := range files {
+		artifacts.Ref(tx, f.Digest, t.owner())
+	}
+	return partitions.Put(tx, t.partitionKey(p.Name), *p)
+}
+
+func (t *Table) restorePartitions(tx *barn.Tx, m barn.Meta, number int) error {
+	all, err := Partitions(tx, t.Name)
+	if err != nil {
+		return err
+	}
+	for i := range all {
+		if p := &all[i]; p.indexAt(number) != p.indexAt(t.Latest) {
+			if err := t.setPartition(tx, m, p, p.filesAt(number)); err != nil {
+				return err
+			}
+		}
+	}
+	return t.advance(tx, m, Version{Operation: OpRestore, By: m.Principal, Restored: number, Size: new(t.Size)})
+}
+
+// Interval limits the values of a column to [From, To).
+type Interval struct {
+	Column   string
+	From, To time.Time
+}
+
+// partitionFiles returns the files of a version that may have rows in an interval, which may be nil. A reader gets at
+// least one file, because it needs the columns.
+func (t *Table) partitionFiles(r barn.Reader, number int, within *Interval) (files []File, _ error) {
+	other := t.Empty
+	err := partitions.Each(r, t.key()+"/", func(p Partition) bool {
+		own := p.filesAt(number)
+		if within == nil || within.Column != t.Layout.Column || p.From.Before(within.To) && within.From.Before(p.To) {
+			files = append(files, own...)
+		} else if len(own) > 0 {
+			other = cmp.Or(other, &own[0])
+		}
+		return true
+	})
+	if len(files) == 0 && other != nil {
+		files = []File{*other}
+	}
+	return files, err
+}
+
+// expirePartitions releases the contents that no version from oldest on can see.
+func (t *Table) expirePartitions(tx *barn.Tx, oldest int) error {
+	replaced, err := t.partitionsWrittenUpTo(tx, oldest)
+	if err != nil {
+		return err
+	}
+	for _, p := range replaced {
+		first := max(p.indexAt(oldest), 0)
+		t.release(tx, p.Contents[:first], p.Contents[first:])
+		p.Contents = p.Contents[first:]
+		if err := partitions.Put(tx, t.partitionKey(p.Name), p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// partitionsWrittenUpTo returns the partitions that the versions after t.Oldest have changed, up to a number.
+func (t *Table) partitionsWrittenUpTo(r barn.Reader, last int) (written []Partition, _ error) {
+	for number := t.Oldest + 1; number <= last; number++ {
+		v, err := t.version(r, number)
+		if err != nil {
+			return nil, err
+		}
+		if v.Partition == "" {
+			return Partitions(r, t.Name)
+		}
+		p, _, err := FindPartition(r, t.Name, v.Partition)
+		if err != nil {
+			return nil, err
+		}
+		written = append(written, p)
+	}
+	return written, nil
+}
+
+func (t *Table) release(tx *barn.Tx, removed, kept []PartitionContent) {
+	for _, c := range removed {
+		for _, f := range c.Files {
+			if !slices.ContainsFunc(kept, func(k PartitionContent) bool { return slices.Contains(k.Files, f) }) {
+				artifacts.Unref(tx, f.Digest, t.owner())
+			}
+		}
+	}
+}
+
+func (t *Table) dropPartitions(tx *barn.Tx) error {
+	all, err := Partitions(tx, t.Name)
+	for _, p := range all {
+		t.release(tx, p.Contents, nil)
+	}
+	if t.Empty != nil {
+		artifacts.Unref(tx, t.Empty.Digest, t.owner())
+	}
+	partitions.DeleteAll(tx, t.key()+"/")
+	return err
+}
+
+// replacePartitionFile is ReplaceFile for a partitioned table.
+func (t *Table) replacePartitionFile(tx *barn.Tx, name, old string, with File) error {
+	p, _, err := FindPartition(tx, t.Name, name)
+	if err != nil {
+		return err
+	}
+	before := p
+	before.Contents = slices.Clone(p.Contents)
+	for i, c := range p.Contents {
+		if files, isReplaced := replaceAll(c.Files, old, with); isReplaced {
+			p.Contents[i].Files = t.withoutEmpty(tx, files)
+			artifacts.Unref(tx, old, t.owner())
+			if with.Rows > 0 {
+				artifacts.Ref(tx, with.Digest, t.owner())
+			}
+		}
+	}
+	all, err := versions.List(tx, t.key()+"/")
+	if err != nil || p.Name == "" {
+		return err
+	}
+	for _, v := range all {
+		v.Size = new(v.Size.without(before.filesAt(v.Number)).with(p.filesAt(v.Number)))
+		if err := versions.Put(tx, t.versionKey(v.Number), v); err != nil {
+			return err
+		}
+		t.Size = *v.Size
+	}
+	return cmp.Or(partitions.Put(tx, t.partitionKey(name), p), tables.Put(tx, t.key(), *t))
+}

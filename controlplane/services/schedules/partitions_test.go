@@ -1,0 +1,139 @@
+package schedules
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/plan"
+)
+
+// newPartitionedEnv schedules days in Paris at 06:00. The clocks there skip an hour on 2027-03-28.
+func newPartitionedEnv(t *testing.T, lookback int) *testEnv {
+	w := newTestEnv(t)
+	if err := w.b.RaiseStateVersion(t.Context(), feature.Partitions.Version()); err != nil {
+		t.Fatal(err)
+	}
+	w.partitioned = &plan.Partitioning{By: plan.ByDay, Since: "2027-03-25", Zone: "Europe/Paris", Lookback: lookback}
+	w.setTime("2027-03-26 12:00")
+	w.addSchedule("key:1")
+	return w
+}
+
+// startPartitions processes the schedules, and returns the days of the month of the runs that this has submitted.
+func (w *testEnv) startPartitions() (days []string) {
+	w.t.Helper()
+	before := len(w.runs)
+	if _, _, err := w.m.processAll(w.t.Context()); err != nil {
+		w.t.Fatal(err)
+	}
+	for _, r := range w.runs[before:] {
+		days = append(days, r.Params[plan.ParamPartition][len("2027-03-"):])
+	}
+	return days
+}
+
+// expectRounds finishes all runs, until no more start. want has the days of each round, such as "25,26 27".
+func (w *testEnv) expectRounds(want string) {
+	w.t.Helper()
+	var rounds []string
+	for days := w.startPartitions(); len(days) > 0; days = w.startPartitions() {
+		rounds = append(rounds, strings.Join(days, ","))
+		for _, r := range w.runs[len(w.runs)-len(days):] {
+			w.finishRun(r.Id)
+		}
+		w.newLeader()
+	}
+	if got := strings.Join(rounds, " "); got != want {
+		w.t.Errorf("at %s, the partitions ran as %q, want %q", w.now, got, want)
+	}
+}
+
+func (w *testEnv) backfill(req *apiv1.BackfillRequest) error {
+	req.Herd, req.Name = "shop", "sales"
+	_, err := w.m.Backfill(w.t.Context(), "key:1", req)
+	return err
+}
+
+func (w *testEnv) mustBackfill(req *apiv1.BackfillRequest) {
+	w.t.Helper()
+	if err := w.backfill(req); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func TestScheduledTimesLeaveNoGaps(t *testing.T) {
+	w := newPartitionedEnv(t, 2)
+	for _, step := range [][2]string{
+		{"2027-03-27 05:59", ""},
+		{"2027-03-27 06:00", "25 26"},
+		{"2027-03-28 06:00", "26 27"},
+		{"2027-03-28 23:00", ""},
+		{"2027-04-01 05:00", "28 29 30"},
+		{"2027-04-01 06:00", "30 31"},
+	} {
+		w.setTime(step[0])
+		w.expectRounds(step[1])
+	}
+	w.partitioned.Since = "2027-03-23"
+	w.addSchedule("key:1")
+	w.expectRounds("23 24")
+}
+
+func TestBackfillRunsBesideNewPartitions(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	w.setTime("2027-03-30 06:00")
+	w.mustBackfill(&apiv1.BackfillRequest{From: "2027-03-25", To: "2027-03-27", Parallel: 2})
+	w.expectRounds("25,26,28 27,29")
+
+	w.mustBackfill(&apiv1.BackfillRequest{From: "2027-03-26", To: "2027-03-26"})
+	w.startPartitions()
+	w.mustBackfill(&apiv1.BackfillRequest{From: "2027-03-26", To: "2027-03-26", Parallel: 4})
+	w.expectRounds("")
+	w.finishRun(w.runs[len(w.runs)-1].Id)
+	w.expectRounds("26")
+}
+
+func TestFailedPartitionsWaitForARetry(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	w.setTime("2027-03-27 06:00")
+	w.submitErr = errs.E(errs.Invalid, "test", "no such secret")
+	w.expectRounds("")
+	w.submitErr = nil
+	w.setTime("2027-03-28 06:00")
+	w.expectRounds("27")
+	listed, err := w.m.ListPartitions(t.Context(), &apiv1.ListSchedulePartitionsRequest{Herd: "shop", Name: "sales", Unfinished: true, From: "2027-03-26"})
+	if err != nil || len(listed.Partitions) != 1 || listed.Partitions[0].Reason != "its run was rejected: no such secret" {
+		t.Errorf("partitions = %v, %v; want the failure of one", listed, err)
+	}
+	w.mustBackfill(&apiv1.BackfillRequest{From: "2027-03-25", To: "2027-03-27", OnlyFailed: true})
+	w.expectRounds("25 26")
+}
+
+func TestWrongBackfillRunsNothing(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	for r, want := range map[[2]string]string{
+		{"2027-03-24", "2027-03-25"}: "before the first partition", {"2027-03-25", "2027-03-26"}: "has not ended",
+		{"2027-03-26", "2027-03-25"}: "is before 2027-03-26", {"2027-03-25", "March"}: "not the name of a partition",
+	} {
+		if err := w.backfill(&apiv1.BackfillRequest{From: r[0], To: r[1]}); !strings.Contains(fmt.Sprint(err), want) || errs.HintOf(err) == "" {
+			t.Errorf("%v: error = %v, want %q with a hint", r, err, want)
+		}
+	}
+	w.expectRounds("")
+	w.partitioned.Zone = ""
+	if _, err := w.m.Put(t.Context(), Owner{Principal: "key:1"}, &apiv1.PutScheduleRequest{Herd: "shop", BundleDigest: bundle}); errs.KindOf(err) != errs.Conflict {
+		t.Errorf("another zone: error = %v, want a conflict", err)
+	}
+}
+
+func TestDaysOfAWrongClockRunAgain(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	for _, step := range [][2]string{{"2027-03-29 06:00", "25 26 27 28"}, {"2027-03-26 13:00", ""}, {"2027-03-28 06:00", "26 27"}} {
+		w.setTime(step[0])
+		w.expectRounds(step[1])
+	}
+}
