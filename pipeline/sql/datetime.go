@@ -48,11 +48,15 @@ func (e *exprBinder) sessionValue(n *syntax.SessionValue) *logical.Expr {
 
 // finite makes an infinite time null. Language 0.4 rejects the row instead, because its columns must not become nullable.
 func (e *exprBinder) finite(s *logical.Expr) *logical.Expr {
-	isFiniteLiteral := s.Constant && !s.NeedsTree // A literal infinity needs a kernel.
-	if !e.ExactTypes || !s.Type.HasDate() || isFiniteLiteral {
+	if !e.ExactTypes || !s.Type.HasDate() || isFiniteConstant(s) {
 		return s
 	}
 	return callAs(s.At, registry.Finite, s.Type, s)
+}
+
+// isFiniteConstant relies on the two sources of an infinite constant: a kernel, and the conversion of a text.
+func isFiniteConstant(s *logical.Expr) bool {
+	return s.Constant && !s.NeedsTree && !s.Contains(func(part *logical.Expr) bool { return part.Function() == toInfinity })
 }
 
 func (e *exprBinder) withFiniteTimes(function string, args []*logical.Expr) []*logical.Expr {

@@ -160,12 +160,14 @@ func exactCast(s *logical.Expr, to types.Type) *logical.Expr {
 	return result
 }
 
+const toInfinity = "$to_infinity"
+
 // orInfinity returns the infinite time that a text or a JSON string names, and otherwise finite.
 func orInfinity(text, finite *logical.Expr) *logical.Expr {
 	if text.Type == types.JSON {
 		text = jsonText(text)
 	}
-	return coalesce(text.At, callAs(text.At, "$to_infinity", finite.Type, text), finite)
+	return coalesce(text.At, callAs(text.At, toInfinity, finite.Type, text), finite)
 }
 
 // tryCast makes the errors of a conversion nulls, but not those of its argument.

@@ -63,6 +63,21 @@ func TestPercentilesOfTimes(t *testing.T) {
 	}
 }
 
+func TestPartsOfAnInfiniteConstantAreNull(t *testing.T) {
+	const query = `SELECT last_day(TRY_CAST('-infinity' AS TIMESTAMP)) IS NULL AS a, year(('inf' || 'inity')::date) IS NULL AS b,
+		month(DATE 'infinity') IS NULL AS c, year(TRY_CAST('2024-02-29' AS DATE)) AS d FROM t`
+	r := compileWithData(t, "@language(\"0.5\")\nFeature: Infinity\n\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n3\n")
+	if text := r.Diags.Render(); text != "" {
+		t.Fatal(text)
+	}
+	if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := outputOf(t, r, "result.csv"), "a,b,c,d\ntrue,true,true,2024\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestStreamsStoreNoEncodedPersonalData(t *testing.T) {
 	for query, isRefused := range map[string]bool{
 		"SELECT count(*) FROM t GROUP BY [s]":                                                 true,
