@@ -18,8 +18,8 @@ func newBackfillCmd() *cobra.Command {
 	var partition string
 	var waits bool
 	c := newScheduleActionCmd("backfill", "Run a range of a pipeline's partitions", func(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
-		if (partition == "") == (req.From == "") || (req.From == "") != (req.To == "") {
-			return errs.E(errs.Invalid, c.CommandPath(), "name either one partition or a range").WithHint("pass --partition 2026-03-10, or --from 2026-03-01 --to 2026-03-31")
+		if partition != "" && req.From+req.To != "" || partition == "" && !req.OnlyFailed && (req.From == "" || req.To == "") {
+			return errs.E(errs.Invalid, c.CommandPath(), "name either one partition or a range").WithHint("pass --partition 2026-03-10, --from 2026-03-01 --to 2026-03-31, or --failed")
 		}
 		req.Herd, req.Name, req.From, req.To = s.Herd, s.Name, cmp.Or(partition, req.From), cmp.Or(partition, req.To)
 		resp, err := cl.Backfill(c.Context(), req)
@@ -30,9 +30,13 @@ func newBackfillCmd() *cobra.Command {
 			fmt.Fprintf(c.ErrOrStderr(), "warning: the schedule is %s, so nothing runs before `runink schedule resume %s`\n", s.State, s.Name)
 		}
 		err = emit(c, resp, func(w io.Writer) {
+			if resp.Partitions == 0 {
+				fmt.Fprintf(w, "no partition of %s to run\n", s.Name)
+				return
+			}
 			fmt.Fprintf(w, "partitions of %s to run, from %s to %s: %d\n", s.Name, resp.First, resp.Last, resp.Partitions)
 		})
-		if err != nil || !waits {
+		if err != nil || !waits || resp.Partitions == 0 {
 			return err
 		}
 		return awaitBackfill(c.Context(), c.ErrOrStderr(), cl, s, resp)
@@ -46,7 +50,7 @@ on them. Follow them with "runink schedule partitions".`
 	fl.StringVar(&req.From, "from", "", "first partition, by its name or a date")
 	fl.StringVar(&req.To, "to", "", "last partition, by its name or a date")
 	fl.Int32Var(&req.Parallel, "parallel", 1, "number of partitions that may run at a time")
-	fl.BoolVar(&req.OnlyFailed, "failed", false, "run only the partitions whose last run has failed")
+	fl.BoolVar(&req.OnlyFailed, "failed", false, "run only the partitions whose last run has failed; the range is then optional")
 	fl.BoolVar(&waits, "wait", false, "wait until the range has run, and fail if a partition in it has failed")
 	addClientFlags(c)
 	addOutputFlag(c)

@@ -243,6 +243,9 @@ func (f *partCodec) param(p *Param) {
 	f.str(&p.Default)
 	f.bool(&p.Required)
 	f.pos(&p.Pos)
+	if f.version >= 5 {
+		f.bool(&p.IsLocal)
+	}
 }
 
 func (f *partCodec) schema(s *Schema) {

@@ -46,7 +46,7 @@ var PartitionParams = []string{ParamPartition, ParamStart, ParamEnd, ParamLocalS
 func PartitionParamDeclarations() []Param {
 	params := []Param{{Name: ParamPartition, Type: "string", Required: true}}
 	for _, name := range PartitionParams[1:] {
-		params = append(params, Param{Name: name, Type: "time", Required: true})
+		params = append(params, Param{Name: name, Type: "time", Required: true, IsLocal: name == ParamLocalStart || name == ParamLocalEnd})
 	}
 	return params
 }

@@ -101,7 +101,9 @@ type Param struct {
 	Default string `json:"default,omitempty"`
 	// Required is true if the .dsl file gives no default.
 	Required bool `json:"required,omitempty"`
-	Pos      Pos  `json:"pos"`
+	// IsLocal is true for a time without a zone. Only PartitionParams have it.
+	IsLocal bool `json:"local,omitempty"`
+	Pos     Pos  `json:"pos"`
 }
 
 // RunStarted is the name of the parameter that holds the current time for SQL queries.

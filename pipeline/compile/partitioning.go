@@ -61,7 +61,7 @@ func (s *scenario) parseIntervals(a *lang.Annotation, p *plan.Partitioning) {
 		p.Since = calendar.AtLocal(day).Name
 	}
 	if first, err := calendar.Named(p.Since); err != nil {
-		s.badValue(since.Value, "%v", err).WithHint("write the date on which the first %s starts", p.By)
+		s.badValue(since.Value, "%v", err).WithHint("write that name, or the date on which the first %s starts", p.By)
 	} else if first.Start.Unix() < 0 {
 		s.badValue(since.Value, "partitions cannot start before 1970").WithHint("write a later date")
 	}
@@ -89,10 +89,46 @@ func (s *scenario) checkPartitioning() {
 			s.Diags.Add(lang.CodeKey, b.Pos, b.Width(), "resume=true would give the rows of all partitions to the first that runs").
 				WithHint("remove it, and filter by ${start} and ${end}")
 		}
-		if b.Kind == plan.KindSink && b.ManagedTable() != "" && b.AST.Head.Arg("mode") == nil {
-			s.Diags.Add(lang.CodeKey, b.Pos, b.Width(), "each partition would replace the whole table %s", b.ManagedTable()).
-				WithHint("add mode=overwrite and time=COLUMN to replace only the partition, or else mode=replace")
+		if b.Kind == plan.KindSink && (b.ManagedTable() != "" || b.TakesRanges) && b.AST.Head.Arg("mode") == nil {
+			s.Diags.Add(lang.CodeKey, b.Pos, b.Width(), "sink %q needs mode=, because a partition can run more than once", b.Name).
+				WithHint("add mode=overwrite and time=COLUMN to replace only the rows of the partition")
 		}
+		if b.Step != nil && b.InSchema != nil && s.partitioned.Zone != "" {
+			s.checkClocks(b)
+		}
+	}
+}
+
+// checkClocks reports the comparisons of a step that would be off by the offset of the partitions' zone.
+func (s *scenario) checkClocks(b *graph.Block) {
+	texts := []string{b.Step.Where}
+	for _, e := range b.Step.Exprs {
+		texts = append(texts, e.Expr)
+	}
+	for _, text := range texts {
+		if n, err := expr.Parse(text, b.InSchema.Fields, s.Params.List); err == nil { // Others report what cannot be parsed.
+			n.Walk(func(n *expr.Node) { s.checkClock(b, n) })
+		}
+	}
+}
+
+func (s *scenario) checkClock(b *graph.Block, n *expr.Node) {
+	_, name, param := comparisonIn(n)
+	column, bound := b.InSchema.Field(name), strings.TrimPrefix(param, "local_")
+	if column == nil || column.Type != "time" || bound != plan.ParamStart && bound != plan.ParamEnd {
+		return
+	}
+	report := func(holds, right string) *lang.Diagnostic {
+		return s.Diags.Add(lang.CodeType, b.Pos, b.Width(), "column %q holds %s, so comparing it with ${%s} shifts the partition by the offset of %s", name, holds, param, s.partitioned.Zone).
+			WithHint("compare it with ${%s}", right)
+	}
+	switch isLocal := param != bound; {
+	case column.IsDateOnly() && !isLocal:
+		report("dates", "local_"+bound)
+	case column.IsZoneless() && !isLocal:
+		report("timestamps without a zone", "local_"+bound).WithHint("if they are local times, compare it with ${local_%s}; if they are in UTC, say so with AT TIME ZONE 'UTC'", bound).Warn()
+	case !column.IsDateOnly() && !column.IsZoneless() && isLocal:
+		report("timestamps with a zone", bound)
 	}
 }
 

@@ -24,7 +24,7 @@ func (in *blockInstance) inPartition(rows *vector.Batch) (*vector.Batch, error) 
 			in.rows = append(in.rows, int32(row))
 			continue
 		}
-		reject := sdk.RejectOf(rows.Origin(row), fmt.Errorf("%s does not lie in partition %s", r.Column, params[plan.ParamPartition]))
+		reject := sdk.RejectOf(rows.Origin(row), fmt.Errorf("%s does not lie in partition %s, from ${%s} to before ${%s}", r.Column, params[plan.ParamPartition], r.From, r.To))
 		reject.Kind = sdk.KindEncode
 		rejects = append(rejects, reject)
 	}

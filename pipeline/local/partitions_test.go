@@ -15,12 +15,15 @@ import (
 	"github.com/runink/runink/pipeline/local"
 )
 
-// compileDays compiles a query whose result overwrites a day of table t, by the column sold.
+// dailyPipeline returns a pipeline whose query overwrites a day of table t, by the column sold.
+func dailyPipeline(query string) []byte {
+	return []byte(`@language("0.5") @partitioned(by=day, since="2026-03-01", zone="America/New_York")` + "\nScenario: Test\n\n" +
+		"@step(\"sql\", on_error=fail)\n\"\"\"\n" + query + "\n\"\"\"\n\n" + `@sink("table://t", mode=overwrite, time=sold, on_error=fail)`)
+}
+
 func compileDays(t *testing.T, dir, query string) *plan.Plan {
 	t.Helper()
-	dsl := `@language("0.5") @partitioned(by=day, since="2026-03-01", zone="America/New_York")` + "\nScenario: Test\n\n" +
-		"@step(\"sql\", on_error=fail)\n\"\"\"\n" + query + "\n\"\"\"\n\n" + `@sink("table://t", mode=overwrite, time=sold, on_error=fail)`
-	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(dsl))
+	r, err := compile.Source(t.Context(), dir, "p.dsl", dailyPipeline(query))
 	if err == nil && r.Diags.HasErrors() {
 		err = errors.New(r.Diags.Render())
 	}
@@ -124,5 +127,31 @@ Scenario: Copy
 	p.Find("out").Range = &plan.TimeRange{Column: "sold", From: plan.ParamStart, To: plan.ParamEnd} // as a database sink has
 	if err := runDay(t, p, dir, "2026-03-08"); !strings.Contains(fmt.Sprint(err), "does not lie in partition") {
 		t.Errorf("error = %v, want a rejected row", err)
+	}
+}
+
+func TestBoundsMustMatchTheClockOfTheirColumn(t *testing.T) {
+	for _, typ := range []string{"DATE", "TIMESTAMP", "TIMESTAMPTZ"} {
+		dir := t.TempDir()
+		mustRun(t, dir, "SELECT "+typ+" '2026-03-08' AS sold", `"table://raw"`)
+		for _, prefix := range []string{"", "local_"} {
+			for _, query := range []string{"SELECT * FROM raw WHERE sold >= ${%[1]sstart} AND sold < ${%[1]send}", "SELECT sold, ${%[1]send} > sold AS is_earlier FROM raw"} {
+				r, err := compile.Source(t.Context(), dir, "p.dsl", dailyPipeline(fmt.Sprintf(query, prefix)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				isWrong := (typ == "TIMESTAMPTZ") == (prefix == "local_")
+				if text := r.Diags.Render(); isWrong != strings.Contains(text, "shifts the partition") {
+					t.Errorf("%s, with the prefix %q: %s\n%s", typ, prefix, query, text)
+				}
+				if !isWrong && strings.Contains(query, "WHERE") && r.Plans[0].Blocks[0].Range == nil {
+					t.Errorf("%s: the source has no range", typ)
+				}
+			}
+		}
+		if err := loadDay(t, dir, "2026-03-08", "SELECT ${local_start} AS sold FROM raw"); err != nil {
+			t.Error(err)
+		}
+		expectRows(t, dir, "SELECT sold::TEXT AS s FROM t", "s 2026-03-08 00:00:00")
 	}
 }

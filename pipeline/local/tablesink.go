@@ -70,7 +70,11 @@ func (s *tableSink) planVersion() (err error) {
 	if s.next.Files = s.current.Files; !replacesFile {
 		s.next.Files++
 	}
-	s.next.Schema, err = s.current.Schema.Append(s.name, s.schema)
+	extend := s.current.Schema.Append
+	if s.layout != nil {
+		extend = s.current.Schema.Overwrite
+	}
+	s.next.Schema, err = extend(s.name, s.schema)
 	return err
 }
 

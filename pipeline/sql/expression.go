@@ -233,7 +233,9 @@ func (e *exprBinder) param(at offset, name string) *logical.Expr {
 	}
 	var known []string
 	for _, p := range e.catalog.Params() {
-		if known = append(known, p.Name); p.Name == name {
+		if known = append(known, p.Name); p.Name == name && p.IsLocal {
+			return parameter(name, types.Timestamp, at)
+		} else if p.Name == name {
 			typ := cmp.Or(map[string]string{"int": "int64", "float": "float64"}[p.Type], p.Type, "string")
 			return parameter(name, e.typeOfShape(plan.Shape{Field: plan.Field{Type: typ}}), at)
 		}

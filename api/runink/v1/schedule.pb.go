@@ -694,8 +694,8 @@ type BackfillRequest struct {
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Herd      string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // herd that owns the schedule
 	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // pipeline name
-	From      string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"` // name of the first partition, or a date in it
-	To        string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`     // name of the last partition, or a date in it
+	From      string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"` // name of the first partition, or a date in it; optional with only_failed
+	To        string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`     // name of the last partition, or a date in it; optional with only_failed
 	// How many runs of the pipeline may be unfinished at a time. 0 means 1.
 	Parallel      int32 `protobuf:"varint,6,opt,name=parallel,proto3" json:"parallel,omitempty"`
 	OnlyFailed    bool  `protobuf:"varint,7,opt,name=only_failed,json=onlyFailed,proto3" json:"only_failed,omitempty"` // skip the partitions whose last run has not failed
@@ -785,8 +785,8 @@ func (x *BackfillRequest) GetOnlyFailed() bool {
 type BackfillResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partitions    int32                  `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"` // number of partitions that will run
-	First         string                 `protobuf:"bytes,2,opt,name=first,proto3" json:"first,omitempty"`            // name of the first partition in the range
-	Last          string                 `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`              // name of the last partition in the range
+	First         string                 `protobuf:"bytes,2,opt,name=first,proto3" json:"first,omitempty"`            // name of the first of them
+	Last          string                 `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`              // name of the last of them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -981,7 +981,7 @@ func (x *ListSchedulePartitionsResponse) GetOmitted() int32 {
 type SchedulePartition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`          // such as 2026-03-10
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`        // pending, running, succeeded or failed
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`        // pending, running, succeeded, failed, or missing from a table that has been dropped or restored
 	Run           string                 `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`            // ID of the last run, which may have been deleted since
 	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`      // why the partition waits, or has failed
 	Outdated      bool                   `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"` // the last run used another version of the pipeline
@@ -1121,14 +1121,14 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
 	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x18\n" +
-	"\x16DeleteScheduleResponse\"\xf2\x01\n" +
+	"\x16DeleteScheduleResponse\"\xe0\x01\n" +
 	"\x0fBackfillRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
-	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12\x1b\n" +
-	"\x04from\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04from\x12\x17\n" +
-	"\x02to\x18\x05 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02to\x12&\n" +
+	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x05 \x01(\tR\x02to\x12&\n" +
 	"\bparallel\x18\x06 \x01(\x05B\n" +
 	"\xbaH\a\x1a\x05\x18\x80\x02(\x00R\bparallel\x12\x1f\n" +
 	"\vonly_failed\x18\a \x01(\bR\n" +

@@ -54,7 +54,10 @@ func (w *Write) Check(r barn.Reader, herd string) (warnings []string, err error)
 }
 
 func (w *Write) appendedSchema(t *Table) (table.Schema, error) {
-	if w.Appends && t.Size.Files >= MaxFiles {
+	if w.Layout != nil {
+		return t.Schema.Overwrite(t.Table, w.Schema)
+	}
+	if t.Size.Files >= MaxFiles {
 		return t.Schema, errs.E(errs.Invalid, "append to table "+t.Table, "it has %d files, which is the limit", t.Size.Files).WithHint("%s", compactionHint(t.Name))
 	}
 	return t.Schema.Append(t.Table, w.Schema)

@@ -38,6 +38,13 @@ type Partition struct {
 type PartitionContent struct {
 	Version int    `json:"version"`
 	Files   []File `json:"files,omitempty"`
+	// IsAbsent is set by the restore of a version that did not have the partition.
+	IsAbsent bool `json:"absent,omitempty"`
+}
+
+// Exists reports whether the latest version has the partition, with or without rows.
+func (p *Partition) Exists() bool {
+	return len(p.Contents) > 0 && !p.Contents[len(p.Contents)-1].IsAbsent
 }
 
 // indexAt returns the index of the content that a version sees, or -1.
@@ -49,12 +56,14 @@ func (p *Partition) indexAt(version int) int {
 	return at - 1
 }
 
-func (p *Partition) filesAt(version int) []File {
+func (p *Partition) contentAt(version int) PartitionContent {
 	if i := p.indexAt(version); i >= 0 {
-		return p.Contents[i].Files
+		return p.Contents[i]
 	}
-	return nil
+	return PartitionContent{IsAbsent: true}
 }
+
+func (p *Partition) filesAt(version int) []File { return p.contentAt(version).Files }
 
 // FindPartition returns a partition, if it has ever been written.
 func FindPartition(r barn.Reader, n Name, name string) (Partition, bool, error) {
@@ -111,7 +120,7 @@ func (t *Table) overwrite(tx *barn.Tx, m barn.Meta, v Version, target Partition,
 			WithHint("to replace its rows, run the partition again")
 	}
 	p.Submitted = spec.Created
-	if err := t.setPartition(tx, m, &p, t.withoutEmpty(tx, v.Files)); err != nil {
+	if err := t.setPartition(tx, m, &p, PartitionContent{Files: t.withoutEmpty(tx, v.Files)}); err != nil {
 		return err
 	}
 	v.Operation, v.Partition, v.Files, v.Schema, v.Size = OpOverwrite, p.Name, nil, nil, new(t.Size)
@@ -130,10 +139,10 @@ func (t *Table) withoutEmpty(tx *barn.Tx, files []File) []File {
 }
 
 // setPartition gives a partition its content in the next version.
-func (t *Table) setPartition(tx *barn.Tx, m barn.Meta, p *Partition, files []File) error {
-	t.Size = t.Size.without(p.filesAt(t.Latest)).with(files)
-	p.Commit, p.Contents = m.Index, append(p.Contents, PartitionContent{t.Latest + 1, files})
-	for _, f := range files {
+func (t *Table) setPartition(tx *barn.Tx, m barn.Meta, p *Partition, c PartitionContent) error {
+	t.Size, c.Version = t.Size.without(p.filesAt(t.Latest)).with(c.Files), t.Latest+1
+	p.Commit, p.Contents = m.Index, append(p.Contents, c)
+	for _, f := range c.Files {
 		artifacts.Ref(tx, f.Digest, t.owner())
 	}
 	return partitions.Put(tx, t.partitionKey(p.Name), *p)
@@ -146,7 +155,7 @@ func (t *Table) restorePartitions(tx *barn.Tx, m barn.Meta, number int) error {
 	}
 	for i := range all {
 		if p := &all[i]; p.indexAt(number) != p.indexAt(t.Latest) {
-			if err := t.setPartition(tx, m, p, p.filesAt(number)); err != nil {
+			if err := t.setPartition(tx, m, p, p.contentAt(number)); err != nil {
 				return err
 			}
 		}

@@ -89,10 +89,11 @@ func (g *triggerGraph) missingInput(t *metastore.Table, within *plan.Period) (st
 		return "", err
 	}
 	for p := range calendar.Overlapping(within.Start, within.End) {
-		_, isCovered, err := metastore.FindPartition(g.r, t.Name, p.Name)
+		written, _, err := metastore.FindPartition(g.r, t.Name, p.Name)
 		if err != nil {
 			return "", err
 		}
+		isCovered := written.Exists()
 		for _, writer := range g.writers[t.Name] {
 			writes, err := g.expectedWrites(writer)
 			if err != nil {
@@ -130,7 +131,7 @@ func (g *triggerGraph) awaitedPartition(writer *Schedule, t *metastore.Table, wi
 				return "", err
 			}
 		}
-		if written.Commit <= w.after && (written.Commit <= seen || w.hasFailed) {
+		if isAbsent := t.Layout != nil && !written.Exists(); isAbsent || written.Commit <= w.after && (written.Commit <= seen || w.hasFailed) {
 			return fmt.Sprintf("waiting for partition %s of table %s, because schedule %s %s", name, t.Table, writer.Name, w.state), nil
 		}
 	}
@@ -238,4 +239,25 @@ func (g *triggerGraph) addDependents(records map[string]partitionRecord, s, writ
 		}
 	}
 	return nil
+}
+
+// outputsOf inspects a partition in the tables that its schedule writes. lacking is one that does not have it. isRewritten is
+// true if they all have it from a run that was submitted after the schedule's.
+func (g *triggerGraph) outputsOf(s *Schedule, p *partitionRecord) (lacking string, isRewritten bool, _ error) {
+	isRewritten = len(s.Writes) > 0
+	for _, name := range s.Writes {
+		t, err := g.table(s, name)
+		if err != nil {
+			return "", false, err
+		}
+		written, _, err := metastore.FindPartition(g.r, t.Name, p.Name)
+		if err != nil {
+			return "", false, err
+		}
+		if t.Latest == 0 || t.Layout != nil && !written.Exists() {
+			return name, false, nil
+		}
+		isRewritten = isRewritten && written.Submitted > p.Seen
+	}
+	return "", isRewritten, nil
 }

@@ -37,24 +37,33 @@ func (m *Manager) Backfill(ctx context.Context, principal string, req *apiv1.Bac
 	if err != nil {
 		return nil, err
 	}
-	names, err := backfillRange(s.Partitioned, req.From, req.To, m.cfg.Clock.Now())
-	if err != nil {
-		return nil, err
+	var names []string
+	if req.OnlyFailed {
+		names, err = failedPartitions(v, &s, req)
+	} else {
+		names, err = backfillRange(s.Partitioned, req.From, req.To, m.cfg.Clock.Now())
+	}
+	if err != nil || len(names) == 0 {
+		return &apiv1.BackfillResponse{}, err
 	}
 	u := partitionUpdate{Herd: s.Herd, Name: s.Name, Stale: map[string]uint64{}, Parallel: max(int(req.Parallel), 1)}
 	for _, name := range names {
-		p, err := s.partition(v, name)
-		if err != nil {
-			return nil, err
-		}
-		if !req.OnlyFailed || p.state() == partitionFailed {
-			u.Stale[name] = 0
-		}
+		u.Stale[name] = 0
 	}
 	out := &apiv1.BackfillResponse{First: names[0], Last: names[len(names)-1]}
 	err = m.propose(ctx, principal, CmdBackfill, req.RequestId, u, &out.Partitions)
 	m.wakeLead()
 	return out, err
+}
+
+func failedPartitions(r barn.Reader, s *Schedule, req *apiv1.BackfillRequest) (names []string, _ error) {
+	unfinished, err := selectPartitions(r, s, &apiv1.ListSchedulePartitionsRequest{From: req.From, To: req.To, Unfinished: true})
+	for _, p := range unfinished {
+		if p.state() == partitionFailed && len(names) < maxStalePerCommand {
+			names = append(names, p.Name)
+		}
+	}
+	return names, err
 }
 
 // parseRange returns the ends of a range of partitions. An empty end stays zero.
@@ -80,6 +89,8 @@ func backfillRange(partitioning *plan.Partitioning, from, to string, now time.Ti
 		return nil, err
 	}
 	switch latest := calendar.Previous(calendar.At(now)); {
+	case from == "" || to == "":
+		return nil, errs.E(errs.Invalid, op, "the range lacks an end").WithHint("name the first and the last partition, or ask for those that have failed")
 	case first.Name < calendar.First.Name:
 		return nil, errs.E(errs.Invalid, op, "%s is before the first partition, %s", first.Name, calendar.First.Name).WithField("from").
 			WithHint("start later, or change since= and add the schedule again")
@@ -119,19 +130,19 @@ func (m *Manager) ListPartitions(ctx context.Context, req *apiv1.ListSchedulePar
 	omitted := max(len(records)-cmp.Or(int(req.Limit), maxListedPartitions), 0)
 	out, g := &apiv1.ListSchedulePartitionsResponse{Omitted: int32(omitted)}, newTriggerGraph(v, all)
 	for _, p := range records[omitted:] {
-		reason, err := g.reasonOf(&s, &p)
+		state, reason, err := g.describe(&s, &p)
 		if err != nil {
 			return nil, err
 		}
 		out.Partitions = append(out.Partitions, &apiv1.SchedulePartition{
-			Name: p.Name, State: p.state(), Run: p.Run, Reason: reason, Outdated: p.Bundle != "" && p.Bundle != s.Bundle,
+			Name: p.Name, State: state, Run: p.Run, Reason: reason, Outdated: p.Bundle != "" && p.Bundle != s.Bundle,
 		})
 	}
 	return out, nil
 }
 
 func selectPartitions(r barn.Reader, s *Schedule, req *apiv1.ListSchedulePartitionsRequest) (records []partitionRecord, _ error) {
-	_, first, last, err := parseRange("list partitions", s.Partitioned, req.From, req.To)
+	_, first, last, err := parseRange("select partitions", s.Partitioned, req.From, req.To)
 	if err != nil {
 		return nil, err
 	}
@@ -143,15 +154,22 @@ func selectPartitions(r barn.Reader, s *Schedule, req *apiv1.ListSchedulePartiti
 	return slices.DeleteFunc(records, func(p partitionRecord) bool { return p.Name < first.Name || last.Name != "" && p.Name > last.Name }), err
 }
 
-func (g *triggerGraph) reasonOf(s *Schedule, p *partitionRecord) (string, error) {
-	switch {
-	case p.state() != partitionPending:
-		return p.Failure, nil
+// describe returns the state of a partition as users see it, and the reason for that.
+func (g *triggerGraph) describe(s *Schedule, p *partitionRecord) (state, reason string, _ error) {
+	switch state = p.state(); {
+	case state == partitionSucceeded:
+		lacking, _, err := g.outputsOf(s, p)
+		if lacking != "" {
+			return "missing", "table " + lacking + " has been dropped or restored; a backfill writes the partition again", err
+		}
+		return state, "", err
+	case state != partitionPending:
+		return state, p.Failure, nil
 	case s.state() != active:
-		return "the schedule is " + s.state(), nil
+		return state, "the schedule is " + s.state(), nil
 	}
 	wait, err := g.waitOf(s, p)
-	return wait.reason, err
+	return state, wait.reason, err
 }
 
 // summarizePartitions counts the unfinished partitions by state. It returns "" if there are none.

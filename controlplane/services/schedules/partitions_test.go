@@ -109,7 +109,7 @@ func TestFailedPartitionsWaitForARetry(t *testing.T) {
 	if err != nil || len(listed.Partitions) != 1 || listed.Partitions[0].Reason != "its run was rejected: no such secret" {
 		t.Errorf("partitions = %v, %v; want the failure of one", listed, err)
 	}
-	w.mustBackfill(&apiv1.BackfillRequest{From: "2027-03-25", To: "2027-03-27", OnlyFailed: true})
+	w.mustBackfill(&apiv1.BackfillRequest{OnlyFailed: true})
 	w.expectRounds("25 26")
 }
 

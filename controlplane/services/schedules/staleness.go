@@ -57,7 +57,7 @@ func (m *Manager) recordPartitions(ctx context.Context, v barn.View, g *triggerG
 			x.addScheduledTime(last)
 		}
 	}
-	ended, err := m.endedRuns(v, s)
+	ended, err := m.endedRuns(v, g, s)
 	if err := errors.Join(err, x.addTableChanges(), x.sweep()); err != nil {
 		return false, err
 	}
@@ -176,17 +176,27 @@ func (x *staleness) sweep() error {
 	return nil
 }
 
-// endedRuns returns the runs that have ended since their start was recorded.
-func (m *Manager) endedRuns(v barn.View, s *Schedule) (ended []partitionEnd, _ error) {
+// endedRuns returns the runs that have ended since their start was recorded. A failure also ends, once a run by hand has
+// written the partition.
+func (m *Manager) endedRuns(v barn.View, g *triggerGraph, s *Schedule) (ended []partitionEnd, _ error) {
 	unfinished, err := unfinishedPartitions.List(v, s.partitionKey(""))
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range unfinished {
+		end := partitionEnd{Partition: p.Name, Run: p.Run}
+		if p.state() == partitionFailed {
+			_, isRewritten, err := g.outputsOf(s, &p)
+			if err != nil {
+				return nil, err
+			}
+			if isRewritten {
+				ended = append(ended, end)
+			}
+		}
 		if !p.Running {
 			continue
 		}
-		end := partitionEnd{Partition: p.Name, Run: p.Run}
 		switch run, err := m.cfg.Runs.Get(v, p.Run); {
 		case errors.Is(err, errs.NotFound):
 			end.Failure = "its run was deleted before the schedule saw the result"

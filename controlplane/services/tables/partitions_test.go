@@ -263,16 +263,21 @@ func (w *warehouse) disturb(random *rand.Rand) {
 	}
 }
 
+func (s *site) submitPartition(p pipeline, partition string) (run string) {
+	s.T.Helper()
+	req := s.Request(p.plan())
+	req.Params = map[string]string{plan.ParamPartition: partition}
+	submitted, err := v1.NewRunServiceClient(s.Operator()).Submit(s.Context(), req)
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	return submitted.Id
+}
+
 func TestEarlierRunCannotOverwriteALaterOne(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
 	submit := func(text string) string {
-		req := s.Request(pipeline{text: text, writes: []string{"a"}, partitioned: &plan.Partitioning{By: plan.ByDay, Since: firstDay}}.plan())
-		req.Params = map[string]string{plan.ParamPartition: firstDay}
-		run, err := v1.NewRunServiceClient(s.Operator()).Submit(s.Context(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return run.Id
+		return s.submitPartition(pipeline{text: text, writes: []string{"a"}, partitioned: &plan.Partitioning{By: plan.ByDay, Since: firstDay}}, firstDay)
 	}
 	release := s.hold("old\n")
 	earlier := submit("old\n")
@@ -280,4 +285,40 @@ func TestEarlierRunCannotOverwriteALaterOne(t *testing.T) {
 	release()
 	s.expectEnd(earlier, "failed", "submitted later")
 	s.expect("a", 0, "new\n")
+}
+
+func (w *warehouse) awaitStates(name, want string) {
+	w.T.Helper()
+	w.Eventually("the partitions of "+name, func() error {
+		resp, err := w.schedules().ListPartitions(w.Context(), &v1.ListSchedulePartitionsRequest{Herd: herd, Name: name})
+		var states []string
+		for _, p := range resp.GetPartitions() {
+			states = append(states, p.State)
+		}
+		if got := strings.Join(states, " "); err == nil && got != want {
+			err = fmt.Errorf("the states are %s, want %s", got, want)
+		}
+		return err
+	})
+}
+
+func TestPartitionsFollowChangesByHand(t *testing.T) {
+	w := newWarehouse(inprocess.OneNode(t))
+	raw := w.add("raw", plan.ByDay, "")
+	w.mustSchedule(raw, w.add("clean", plan.ByDay, "", "raw"))
+	w.setRevision("raw", day(1), -1)
+	w.backfill("raw", 0, 1, 1)
+	w.awaitStates("raw", "succeeded failed")
+	w.setRevision("raw", day(1), 1)
+	w.WaitSucceeded(w.submitPartition(raw, day(1)))
+	w.awaitRebuild(2)
+
+	if _, err := w.tables().Restore(w.Context(), &v1.RestoreTableRequest{Herd: herd, Name: "raw", Version: 1}); err != nil {
+		t.Fatal(err)
+	}
+	w.awaitStates("raw", "succeeded missing")
+	w.awaitStates("clean", "succeeded pending")
+	w.backfill("raw", 1, 1, 1)
+	w.awaitStates("clean", "succeeded succeeded")
+	w.expectVersions("raw=4 clean=3")
 }

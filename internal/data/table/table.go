@@ -98,26 +98,34 @@ func (s Schema) WithMarks(marks []plan.Field) Schema {
 //
 // Errors: Invalid if the columns or their types differ.
 func (s Schema) Append(table string, added Schema) (Schema, error) {
+	return s.extend("append to table "+table, added, "; to change the table's columns, write all of its rows with mode=replace")
+}
+
+// Overwrite is like Append, for the rows of a partition.
+func (s Schema) Overwrite(table string, added Schema) (Schema, error) {
+	return s.extend("write a partition of table "+table, added, "; to change the columns, write another table and backfill it")
+}
+
+func (s Schema) extend(op string, added Schema, alternative string) (Schema, error) {
 	refuse := func(format string, args ...any) *errs.Error {
-		return errs.E(errs.Invalid, "append to table "+table, format, args...)
+		return errs.E(errs.Invalid, op, format, args...)
 	}
-	const orReplace = "; to change the table's columns, write all of its rows with mode=replace"
 	for _, f := range added.Fields {
 		if plan.FieldIndex(s.Fields, f.Name) < 0 {
-			return s, refuse("the table has no column %q", f.Name).WithHint("drop the column before the sink" + orReplace)
+			return s, refuse("the table has no column %q", f.Name).WithHint("drop the column before the sink%s", alternative)
 		}
 	}
 	for _, f := range s.Fields {
 		i := plan.FieldIndex(added.Fields, f.Name)
 		if i < 0 {
-			return s, refuse("the rows have no column %q", f.Name).WithHint("add the column before the sink" + orReplace)
+			return s, refuse("the rows have no column %q", f.Name).WithHint("add the column before the sink%s", alternative)
 		}
 		has, gets := s.TypeOf(&f), added.TypeOf(&added.Fields[i])
 		if has == gets { // The names omit the units of times, and the labels of enums.
 			has, gets = s.described(&f).Shape().String(), added.described(&added.Fields[i]).Shape().String()
 		}
 		if has != gets {
-			return s, refuse("column %q has type %s in the table, but %s in the rows", f.Name, has, gets).WithHint("cast the column, or declare its type in the source's contract or types=" + orReplace)
+			return s, refuse("column %q has type %s in the table, but %s in the rows", f.Name, has, gets).WithHint("cast the column, or declare its type in the source's contract or types=%s", alternative)
 		}
 	}
 	return s.WithMarks(added.Marks()), nil
