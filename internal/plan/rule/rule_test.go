@@ -27,7 +27,7 @@ func TestParams(t *testing.T) {
 		{"t", "2001-01-01", ""},
 		{"g", "1", ""},
 	} {
-		got, err := Params(declared, map[string]string{tc.name: tc.value})
+		got, err := Params(&plan.Plan{Params: declared}, map[string]string{tc.name: tc.value})
 		bad, _ := err.(*ParamError)
 		switch {
 		case err == nil && (tc.want == "" || got[tc.name] != tc.want):
@@ -36,10 +36,10 @@ func TestParams(t *testing.T) {
 			t.Errorf("%s=%s: got error %#v; want %q, or a ParamError with a hint if that is empty", tc.name, tc.value, err, tc.want)
 		}
 	}
-	if got, err := Params(declared, nil); err != nil || got["d"] != "48h0m0s" {
+	if got, err := Params(&plan.Plan{Params: declared}, nil); err != nil || got["d"] != "48h0m0s" {
 		t.Errorf("Params with defaults = %v, %v; want d=48h0m0s", got, err)
 	}
-	_, err := Params(declared, map[string]string{"x": "1"})
+	_, err := Params(&plan.Plan{Params: declared}, map[string]string{"x": "1"})
 	if bad, ok := err.(*ParamError); !ok || !strings.Contains(bad.Hint, "f, d, b, t") {
 		t.Errorf("unknown parameter: got %#v, want a ParamError whose hint lists the parameters", err)
 	}
