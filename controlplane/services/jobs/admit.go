@@ -53,8 +53,12 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 	}
 	qos, accessErr := r.checkAccess(view, p, herd.account)
 	reservation, reservationErr := reservationOf(v, r)
+	inheritsLimit := spec.TimeLimitSeconds == 0 && p.DefaultTimeSeconds == 0 && v.Has(feature.SlurmSites)
 	if err := cmp.Or(accessErr, reservationErr, applyTimeLimit(spec, p, qos.limitingTime()), checkResourceNames(spec)); err != nil {
 		return err
+	}
+	if inheritsLimit {
+		r.InheritedLimit = spec.TimeLimitSeconds
 	}
 	spec.Qos, r.PartitionQOS = qos.own.GetName(), qos.partition.GetName()
 	applySwitchWait(spec, v.StateVersion())

@@ -86,3 +86,23 @@ func TestReleaseDecidesOnThePartitionsOfAJobThatNeverStarted(t *testing.T) {
 		}
 	}
 }
+
+func TestInheritedTimeLimitFollowsThePartition(t *testing.T) {
+	q := newJobQueue(t)
+	q.putSite(&v1.Site{Partitions: []*v1.Partition{
+		{Name: "long", Selector: "node=w1", MaxTimeSeconds: 7200, MemoryPerCpu: 64 << 20, MilliCpu: 100},
+		{Name: "short", Selector: "node=w1", MaxTimeSeconds: 60, MemoryPerCpu: 64 << 20, MilliCpu: 100},
+	}})
+	move := func(id uint64, partition string) error {
+		return inprocess.ErrOf(q.jobs.Change(q.Context(), &v1.ChangeJobRequest{CallerUid: ada, Id: id, Action: "update", Update: &v1.JobUpdate{Partition: &partition}}))
+	}
+	later := time.Now().Add(time.Hour).Unix()
+	id := q.sbatch(&v1.JobSpec{Partition: "long", Begin: later})
+	for _, to := range []*v1.Partition{{Name: "short", MaxTimeSeconds: 60}, {Name: "long", MaxTimeSeconds: 7200}} {
+		q.must(move(id, to.Name))
+		if got := q.listJobs(ada, id)[0].Spec.TimeLimitSeconds; got != to.MaxTimeSeconds {
+			t.Errorf("in %s, the limit is %d, want %d", to.Name, got, to.MaxTimeSeconds)
+		}
+	}
+	q.expectError(move(q.sbatch(&v1.JobSpec{Partition: "long", Begin: later, TimeLimitSeconds: 7200}), "short"), "allows at most")
+}

@@ -72,6 +72,9 @@ type record struct {
 	PartitionQOS string `json:"partition_qos,omitempty"`
 	// SubmitHost is the node from which the job was submitted. It is recorded from state version 5 on.
 	SubmitHost string `json:"submit_host,omitempty"`
+	// InheritedLimit is the maximum time that the job has taken for want of a limit and a default. While that is its limit,
+	// it follows the partition. It requires feature.SlurmSites.
+	InheritedLimit int64 `json:"inherited_limit,omitempty"`
 	// queuedIn is the job's current partition while an update is being sized. It is not stored.
 	queuedIn string
 	// Choices is set for a job that lists several partitions.

@@ -107,6 +107,9 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 	if v.Has(feature.UnlimitedTime) && (u.TimeLimitSeconds != nil || spec.Partition == r.Spec.Partition) {
 		spec.TimeLimitSeconds = cmp.Or(spec.TimeLimitSeconds, plain.Unlimited)
 	}
+	if u.TimeLimitSeconds == nil && r.InheritedLimit != 0 && r.InheritedLimit == spec.TimeLimitSeconds {
+		spec.TimeLimitSeconds = 0
+	}
 	out.ResetLimits = v.Has(feature.ArrayElements) && u.TimeLimitSeconds != nil && out.Limit == nil
 	out.Sized = &record{User: r.User, UID: r.UID, SubmitHost: r.SubmitHost, queuedIn: r.Spec.Partition, Spec: spec}
 	if err := s.sizeJob(readSite(v), out.Sized); err != nil {

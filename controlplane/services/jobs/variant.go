@@ -43,7 +43,7 @@ func (r *record) forIndex(index int) *record {
 func (r *record) copySizeFrom(from *record) {
 	r.Spec, r.CPUs, r.Memory, r.Shares, r.Division = from.Spec, from.CPUs, from.Memory, from.Shares, from.Division
 	r.Labels, r.System, r.WholeNodes, r.Choices = from.Labels, from.System, from.WholeNodes, from.Choices
-	r.PartitionQOS = from.PartitionQOS
+	r.PartitionQOS, r.InheritedLimit = from.PartitionQOS, from.InheritedLimit
 }
 
 // byVariant splits indexes into groups: one for each variant, and one for the indexes that belong to no variant.
