@@ -112,7 +112,7 @@ func (r request) maxNodes() int32 {
 	if r.Node != "" {
 		return 0
 	}
-	return cmp.Or(r.Spec.MaxNodes, r.Spec.Nodes)
+	return cmp.Or(min(r.Spec.MaxNodes, cmp.Or(r.Spec.Tasks, r.Spec.MaxNodes)), r.Spec.Nodes)
 }
 
 // memory returns the job's memory in bytes, which is per CPU unless the job has asked for it per node or per GPU.
