@@ -362,3 +362,19 @@ func TestJobsOnALostNode(t *testing.T) {
 	q.must(q.change(ada, "release", held, ""))
 	q.waitState(held, "COMPLETED")
 }
+
+func TestJobKeepsItsQOSIfItsNewAccountAllowsIt(t *testing.T) {
+	q := newJobQueue(t)
+	q.putSite(&v1.Site{
+		Users:    []*v1.User{{Name: "ada", Uid: ada, Gid: 100, Home: "/home/ada", Herds: []string{"analytics", "other"}}},
+		Qos:      []*v1.QOS{{Name: "normal"}, {Name: "urgent"}, {Name: "long"}},
+		Accounts: []*v1.JobAccount{{Name: "analytics", Qos: []string{"normal", "urgent", "long"}}, {Name: "other", Qos: []string{"normal", "urgent"}}},
+	})
+	for qos, want := range map[string]string{"urgent": "urgent", "long": "normal"} {
+		id := q.sbatch(&v1.JobSpec{Qos: qos, Begin: time.Now().Add(time.Hour).Unix()})
+		q.mustUpdate(ada, id, "", &v1.JobUpdate{Herd: new("other")})
+		if got := q.listJobs(ada, id)[0].Spec.Qos; got != want {
+			t.Errorf("a job of QOS %s now has %s, want %s", qos, got, want)
+		}
+	}
+}

@@ -85,7 +85,7 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 	}
 	if herd != spec.Herd {
 		// A run cannot move to another herd, so the job's runs must be withdrawn.
-		spec.Herd, spec.Qos, out.NewConditions, resized = herd, "", true, true
+		spec.Herd, out.NewConditions, resized = herd, true, true
 		if err := r.checkNewHerd(v, spec); err != nil {
 			return nil, err
 		}
@@ -111,7 +111,13 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 		spec.TimeLimitSeconds = 0
 	}
 	out.ResetLimits = v.Has(feature.ArrayElements) && u.TimeLimitSeconds != nil && out.Limit == nil
-	out.Sized = &record{User: r.User, UID: r.UID, SubmitHost: r.SubmitHost, queuedIn: r.Spec.Partition, Spec: spec}
+	unsized := func(spec *v1.JobSpec) *record {
+		return &record{User: r.User, UID: r.UID, SubmitHost: r.SubmitHost, queuedIn: r.Spec.Partition, Spec: spec}
+	}
+	if herd != r.Spec.Herd && u.Qos == nil && s.sizeJob(readSite(v), unsized(proto.CloneOf(spec))) != nil {
+		spec.Qos = "" // The new account does not allow the job's QOS, so its default applies.
+	}
+	out.Sized = unsized(spec)
 	if err := s.sizeJob(readSite(v), out.Sized); err != nil {
 		return nil, err
 	}
