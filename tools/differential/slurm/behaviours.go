@@ -163,12 +163,14 @@ var behaviours = []Behaviour{
 	{"Commands that have nothing to change", anyOf(
 		all(of("scancel"), runinkSays("0"), refused(`Invalid job id specified|already completing or completed`)),
 		all(of("scontrol"), runinkSays("0"), refused(`Job has already finished`)),
+		all(of(updateCommand), given("account=", "Account="), ofArray, runinkSays("0"), refused(`no longer pending`)), // It has that account already.
 		all(ended, with("ArrayTaskThrottle"), in(`ArrayTaskThrottle array_max_tasks`)),
 		all(of("scontrol hold", "scontrol uhold"), refused(`is held by an operator`)),
 		all(of("scancel with filters"), runinkSays("0"), refused(`Access/permission denied`)),
 	)},
 	{"More combinations of options are accepted", anyOf(
 		all(runinkSays("0"), refused(`--gpus < -N|Failed to ensure --gpus >=|(salloc|srun): error: Invalid --signal|did not request any GPU|used without either --gpus|Conflicting options, -a and -p|mutually exclusive|with and without type identification|please use one or the other|ArrayTaskThrottle is only allowed|Invalid --mem-per-[cg]pu`)),
+		all(runinkSays("0"), of(updateCommand), with("ntasks-per-gpu"), refused(`Invalid generic resource`)),
 		all(of("sacct"), given("-N", "--nodelist"), given("-L", "--allclusters"), isRow, onlyInRunink), // Only slurmdbd's log has the error.
 	)},
 	{"Mistakes are refused at once", all(slurmSays("0"), anyOf(
