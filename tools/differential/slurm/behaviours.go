@@ -185,7 +185,7 @@ var behaviours = []Behaviour{
 		all(with("dependency Dependency"), with("hold held"), anyOf(all(reasons, slurmSays(`.*JobHeldAdmin.*`)), all(of("scontrol release"), refused(`Access/permission denied`)))),
 		all(of("step"), with(stuckStep), runinkSays("0|4"), refused(`Unable to create step.*Requested nodes are busy`)),
 		all(in(`time\.start`), slurmSays(`4294967294`)),
-		all(ofArray, paths, slurmSays(`.*4294967294.*`)),
+		all(ofArray, paths, slurmSays(`.*(4294967294|\(null\)/).*`)),
 		all(of("squeue --steps"), in(`StartTime %S`), not(isValue)),
 	)},
 }
