@@ -50,12 +50,26 @@ func Sbatch() Command {
 	}
 }
 
+// omitsJobID reports whether --quiet applies. In the released form, it does not with --parsable.
+func (p *Process) omitsJobID(ctx context.Context, o *Options) (bool, error) {
+	isQuiet := o.settings["quiet"].from > directive // Slurm ignores this option in a script.
+	if !isQuiet || !o.Has("parsable") {
+		return isQuiet, nil
+	}
+	settings, err := p.Settings(ctx)
+	return settings.Release == plain.Release2411, err
+}
+
 func (p *Process) sbatch(ctx context.Context, o *Options, args []string) error {
 	req, err := p.submission(ctx, o, args)
 	if err != nil {
 		return err
 	}
 	if err := p.CheckCluster(ctx, o); err != nil {
+		return err
+	}
+	omitsID, err := p.omitsJobID(ctx, o)
+	if err != nil {
 		return err
 	}
 	resp, err := p.callAgent(ctx, plain.Request{Submit: req})
@@ -68,11 +82,11 @@ func (p *Process) sbatch(ctx context.Context, o *Options, args []string) error {
 	case req.DryRun:
 		fmt.Fprintln(p.Stderr, "sbatch:", WouldBeAccepted)
 		return nil
+	case omitsID:
 	case o.Has("parsable") && p.Cluster != "":
 		fmt.Fprintf(p.Stdout, "%d;%s\n", resp.ID, p.Cluster)
 	case o.Has("parsable"):
 		fmt.Fprintln(p.Stdout, resp.ID)
-	case o.settings["quiet"].from > directive: // Slurm ignores this option in a script.
 	case p.Cluster != "":
 		fmt.Fprintln(p.Stdout, "Submitted batch job", resp.ID, "on cluster", p.Cluster)
 	default:
