@@ -117,6 +117,7 @@ var behaviours = []Behaviour{
 		all(neverRan, func(d difference) bool { return strings.Contains(d.job.options["partition"], ",") }, anyOf(sizes, in(`%[lLQp] Time_?(Limit?|Left)(Raw)? time\.limit Priority.*`))),
 		all(neverRan, with(interactingSizes), anyOf(sizes, gpuRequests)),
 		all(anyOf(paths, in(`%[oZ] Command WorkDir (current_)?working_directory PWD SLURM_(SUBMIT|WORKING)_DIR`)), apartFrom(`/\.?`), with("chdir")),
+		all(gpuRequests, with("gres"), with("gpus-per-node"), slurmSays(`"?gres/gpu[^,]*,gres/gpu.*`)),
 		all(in(`NumNodes`), apartFrom(`-\d+`)),
 		all(not(with("nodes")), in(`MaxNodes max_nodes`)),
 		all(ended, in(`NumTasks tasks`), slurmSays(`N/A|unset|4294967294`)),
@@ -165,7 +166,7 @@ var behaviours = []Behaviour{
 		all(of("scontrol"), runinkSays("0"), refused(`Job has already finished`)),
 		all(of(updateCommand), given("account=", "Account="), ofArray, runinkSays("0"), refused(`no longer pending`)), // It has that account already.
 		all(ended, with("ArrayTaskThrottle"), in(`ArrayTaskThrottle array_max_tasks`)),
-		all(of("scontrol hold", "scontrol uhold"), refused(`is held by an operator`)),
+		all(of("scontrol hold", "scontrol uhold", "scontrol requeuehold"), refused(`is held by an operator`)),
 		all(of("scancel with filters"), runinkSays("0"), refused(`Access/permission denied`)),
 	)},
 	{"More combinations of options are accepted", anyOf(
@@ -185,7 +186,7 @@ var behaviours = []Behaviour{
 		all(with("dependency Dependency"), with("hold held"), anyOf(all(reasons, slurmSays(`.*JobHeldAdmin.*`)), all(of("scontrol release"), refused(`Access/permission denied`)))),
 		all(of("step"), with(stuckStep), runinkSays("0|4"), refused(`Unable to create step.*Requested nodes are busy`)),
 		all(in(`time\.start`), slurmSays(`4294967294`)),
-		all(ofArray, paths, slurmSays(`.*(4294967294|\(null\)/).*`)),
+		all(ofArray, anyOf(paths, in(`std(in|out|err)_expanded`)), slurmSays(`.*(4294967294|\(null\)/).*`)),
 		all(of("squeue --steps"), in(`StartTime %S`), not(isValue)),
 	)},
 }

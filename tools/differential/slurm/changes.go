@@ -93,7 +93,7 @@ func (s *scenario) change(class, user, line string, j *job) bool {
 		s.diverge() // Slurm reports success, but skips the elements that have records of their own.
 	}
 	j.elementChanged = j.elementChanged || namesElement
-	if succeeded == 1 && (strings.HasPrefix(class, updateCommand) || class == "scontrol release" && !s.hasRun(j)) {
+	if succeeded == 1 && (strings.HasPrefix(class, updateCommand) || class == "scontrol requeuehold" || class == "scontrol release" && !s.hasRun(j)) {
 		s.diverge()
 	}
 	if len(j.nodes) == 0 && !s.hasRun(j) && class != "scancel" {
