@@ -192,7 +192,7 @@ func (s *tables) Plan(e connector.Endpoint) (facts connector.Facts, err error) {
 	} else {
 		facts, err = planCatalog(context.Background(), e)
 	}
-	facts.Once, facts.Gathers, facts.Truncates, facts.Ranges = e.Sink, e.Sink, e.Sink, e.Sink
+	facts.Once, facts.Gathers, facts.Truncates, facts.TimeRanges = e.Sink, e.Sink, e.Sink, e.Sink
 	if !e.Sink && o.operation != "" {
 		facts.Format, facts.Operation, facts.Keyed = "jsonl", o.operation, true
 	}

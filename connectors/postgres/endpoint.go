@@ -199,7 +199,7 @@ func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	if e.Sink && e.Follow {
 		facts.SinkGroup = p.sinkGroup()
 	}
-	facts.ParsesText, facts.Truncates, facts.Ranges = e.Sink, p.operation != "", true
+	facts.ParsesText, facts.Truncates, facts.TimeRanges = e.Sink, p.operation != "", true
 	if e.Follow && !e.Sink {
 		facts.Format, facts.Operation = "jsonl", cdcrow.OpColumn
 		facts.Keyed, facts.Log, facts.Login = true, p.Address()+"/"+p.Database, p.User+" "+p.sslmode

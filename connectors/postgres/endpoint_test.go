@@ -29,7 +29,7 @@ func TestPlan(t *testing.T) {
 			connector.Endpoint{URI: "postgres://db.example.org/shop", Options: options("table=sales.orders")},
 			nil,
 			connector.Facts{
-				Hosts: []string{"db.example.org:5432"}, Format: "csv", Alone: true, Ranges: true, Namespace: "postgres://db.example.org:5432", Name: "shop.sales.orders",
+				Hosts: []string{"db.example.org:5432"}, Format: "csv", Alone: true, TimeRanges: true, Namespace: "postgres://db.example.org:5432", Name: "shop.sales.orders",
 				Options: options("table=sales.orders", "host=db.example.org", "port=5432", "database=shop", "sslmode=prefer"),
 			},
 		},
@@ -37,7 +37,7 @@ func TestPlan(t *testing.T) {
 			connector.Endpoint{URI: "postgres:///", Options: options("query=SELECT 1")},
 			options("PGHOST=db", "PGPORT=5433", "PGDATABASE=shop", "PGSSLMODE=verify-full"),
 			connector.Facts{
-				Hosts: []string{"db:5433"}, Format: "csv", Alone: true, Ranges: true, Namespace: "postgres://db:5433", Name: "shop",
+				Hosts: []string{"db:5433"}, Format: "csv", Alone: true, TimeRanges: true, Namespace: "postgres://db:5433", Name: "shop",
 				Options: options("query=SELECT 1", "host=db", "port=5433", "database=shop", "sslmode=verify-full"),
 			},
 		},
@@ -45,7 +45,7 @@ func TestPlan(t *testing.T) {
 			connector.Endpoint{URI: "postgres://writer@[::1]:1/shop", Sink: true, Options: options("table=orders", "mode=upsert", "key=a,b")},
 			nil,
 			connector.Facts{
-				Hosts: []string{"[::1]:1"}, Format: "csv", Once: true, Refuses: true, ParsesText: true, Ranges: true, Namespace: "postgres://[::1]:1", Name: "shop.public.orders",
+				Hosts: []string{"[::1]:1"}, Format: "csv", Once: true, Refuses: true, ParsesText: true, TimeRanges: true, Namespace: "postgres://[::1]:1", Name: "shop.public.orders",
 				Options: options("table=orders", "mode=upsert", "key=a,b", "host=::1", "port=1", "database=shop", "sslmode=prefer"),
 			},
 		},

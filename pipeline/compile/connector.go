@@ -88,7 +88,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 	if b.SinkMayReject = facts.Refuses; b.SinkMayReject && facts.Seldom {
 		b.RareRejections = append(b.RareRejections, "refused")
 	}
-	b.SinkGroup, b.TakesRanges = facts.SinkGroup, facts.Ranges
+	b.SinkGroup, b.TakesTimeRanges = facts.SinkGroup, facts.TimeRanges
 	b.IsTable, s.NeedsV4 = facts.Tabular && facts.Operation == "", s.NeedsV4 || facts.Tabular // Changes arrive as a feed, not as files.
 	s.parseResume(b, facts.Resumes)
 	s.applyStreamingFacts(b, &facts)

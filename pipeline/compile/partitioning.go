@@ -89,7 +89,7 @@ func (s *scenario) checkPartitioning() {
 			s.Diags.Add(lang.CodeKey, b.Pos, b.Width(), "resume=true would give the rows of all partitions to the first that runs").
 				WithHint("remove it, and filter by ${start} and ${end}")
 		}
-		if b.Kind == plan.KindSink && (b.ManagedTable() != "" || b.TakesRanges) && b.AST.Head.Arg("mode") == nil {
+		if b.Kind == plan.KindSink && (b.ManagedTable() != "" || b.TakesTimeRanges) && b.AST.Head.Arg("mode") == nil {
 			s.Diags.Add(lang.CodeKey, b.Pos, b.Width(), "sink %q needs mode=, because a partition can run more than once", b.Name).
 				WithHint("add mode=overwrite and time=COLUMN to replace only the rows of the partition")
 		}
@@ -138,7 +138,7 @@ const modeOverwrite = "overwrite"
 func (s *scenario) parseOverwrite(b *graph.Block) {
 	mode, column := b.AST.Head.Arg("mode"), b.AST.Head.Arg("time")
 	overwrites := mode != nil && mode.Value.Text == modeOverwrite
-	if b.ManagedTable() == "" && !b.TakesRanges { // The keys mean what the connector says.
+	if b.ManagedTable() == "" && !b.TakesTimeRanges { // The keys mean what the connector says.
 		return
 	}
 	switch {
@@ -176,7 +176,7 @@ func (s *scenario) setOverwrittenRange(b *graph.Block, name lang.Value) {
 func (s *scenario) findReadRanges(p *plan.Plan) {
 	for i := range p.Blocks {
 		source := &p.Blocks[i]
-		if source.Kind != plan.KindSource || source.ManagedTable() == "" && !s.ByName[source.Name].TakesRanges || p.Partitioned == nil {
+		if source.Kind != plan.KindSource || source.ManagedTable() == "" && !s.ByName[source.Name].TakesTimeRanges || p.Partitioned == nil {
 			continue
 		}
 		filter := onlyFilterOf(p, source)

@@ -144,7 +144,7 @@ type Endpoint struct {
 	Auth string `json:"auth,omitempty"`
 	// Usage is empty in Plan and while the compiler is inspecting a source.
 	Usage Usage `json:"usage,omitzero"`
-	// Range is set only during a run, and only with Facts.Ranges.
+	// Range is set only during a run, and only with Facts.TimeRanges.
 	Range *TimeRange `json:"range,omitempty"`
 }
 
@@ -268,9 +268,9 @@ type Facts struct {
 	// ParsesText is true if the external system converts the text values of a sink to its own column
 	// types.
 	ParsesText bool `json:"parses_text,omitempty"`
-	// Ranges is true if the connector uses Endpoint.Range. A source may then omit the rows outside it. A sink accepts
+	// TimeRanges is true if the connector uses Endpoint.Range. A source may then omit the rows outside it. A sink accepts
 	// mode=overwrite and time=, with which each publication replaces exactly the rows inside it.
-	Ranges bool `json:"ranges,omitempty"`
+	TimeRanges bool `json:"time_ranges,omitempty"`
 	// Namespace and Name identify the dataset according to the OpenLineage naming conventions.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`

@@ -76,7 +76,8 @@ func (g *triggerGraph) waitOf(s *Schedule, p *partitionRecord) (wait inputWait, 
 	return wait, nil
 }
 
-// missingInput describes a part of a table that does not exist, and that no schedule is about to write. It returns "" if there is none.
+// missingInput names a table or a partition that a reader needs, but that neither exists nor is about to be written. It returns ""
+// if there is none.
 func (g *triggerGraph) missingInput(t *metastore.Table, within *plan.Period) (string, error) {
 	if t.Latest == 0 {
 		return "table " + t.Table, nil

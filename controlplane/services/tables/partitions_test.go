@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 	"github.com/runink/runink/tools/testenv"
@@ -321,4 +323,21 @@ func TestPartitionsFollowChangesByHand(t *testing.T) {
 	w.backfill("raw", 1, 1, 1)
 	w.awaitStates("clean", "succeeded succeeded")
 	w.expectVersions("raw=4 clean=3")
+}
+
+// The leader submits a partition, but loses the response.
+func TestUnrecordedPartitionRunIsAdopted(t *testing.T) {
+	w := newWarehouse(inprocess.OneNode(t))
+	w.mustSchedule(w.add("raw", plan.ByDay, ""))
+	var isLost atomic.Bool
+	defer fault.Arm("runs.submit.committed", 1, func(string) error {
+		isLost.Store(true)
+		return fault.ErrInjected
+	})()
+	w.backfill("raw", 0, 0, 1)
+	w.awaitRebuild(1)
+	w.expectVersions("raw=1")
+	if !isLost.Load() {
+		t.Error("no response was lost")
+	}
 }

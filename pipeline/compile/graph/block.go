@@ -78,7 +78,7 @@ type Block struct {
 	Operation         string            // CDC source: name of the column whose value is insert, update or delete
 	Releases          bool              // followed source: its connector implements connector.Releaser
 	ParsesText        bool              // sink: the external system converts text values to its own column types
-	TakesRanges       bool              // see connector.Facts.Ranges
+	TakesTimeRanges   bool              // see connector.Facts.TimeRanges
 	SinkGroup         string            // sink: see connector.Facts
 	GuessedColumns    []string          // source: columns whose types were inferred from their current values
 	NestedColumns     []string          // source: JSON and list columns that are arrays or records in their database
