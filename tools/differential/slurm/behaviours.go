@@ -35,6 +35,7 @@ var (
 	// sizes are the fields that follow from the numbers of nodes, tasks, CPUs and GPUs.
 	sizes = in(`%[CDcm] (Num|Max|Min|Req|N)(CPUs|Nodes|Tasks) CPUS NODES MinCPUsNode MinMemory(CPU|Node|TRES)? ReqMem (Req|Alloc)?TRES tres(-alloc)? tres_req_str
 		node_count max_nodes tasks minimum_cpus_per_node memory_per_(cpu|node) required\..* tres\.requested\..* CPUs/Task cpus[-_]?per[-_]?task NTPerNode NtasksPerN:B:S:C tasks_per_node`)
+	timeLimits  = in(`%[lL] Time_?(Limit?|Left)(Raw)? time\.limit`)
 	gpuRequests = in(`%b gres tres[-_](per[-_](job|node|task)|bind) Tres(Per(Job|Node|Task)|Bind) NtasksPerTRES tasks_per_tres`)
 )
 
@@ -114,7 +115,9 @@ var behaviours = []Behaviour{
 	)},
 	{"Requests are shown as Runink has resolved them", all(isValue, anyOf(
 		all(anyOf(in(`%W (SLURM_JOB_)?Licenses`), gpuRequests), apartFrom(`:1\b`)),
-		all(neverRan, func(d difference) bool { return strings.Contains(d.job.options["partition"], ",") }, anyOf(sizes, in(`%[lLQp] Time_?(Limit?|Left)(Raw)? time\.limit Priority.*`))),
+		all(neverRan, func(d difference) bool { return strings.Contains(d.job.options["partition"], ",") }, anyOf(sizes, timeLimits, in(`%[Qp] Priority.*`))),
+		all(neverRan, with("Partition"), not(with("time TimeLimit")), timeLimits, showsDefaultTime), // Slurm shows the maximum until the job starts.
+		all(with("mem-per-gpu"), with("MinMemoryCPU MinMemoryNode"), in(`MemPerTres mem-per-tres memory_per_tres SLURM_MEM_PER_GPU`), runinkSays(`\(absent\)|N/A|""`)),
 		all(neverRan, with(interactingSizes), anyOf(sizes, gpuRequests)),
 		all(anyOf(paths, in(`%[oZ] Command WorkDir (current_)?working_directory PWD SLURM_(SUBMIT|WORKING)_DIR`)), apartFrom(`/\.?`), with("chdir")),
 		all(gpuRequests, with("gres"), with("gpus-per-node"), slurmSays(`"?gres/gpu[^,]*,gres/gpu.*`)),

@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -119,4 +120,11 @@ func ofArray(d difference) bool     { return d.job != nil && d.job.array }
 // neverRan matches the rows of jobs that no cluster has started, or that were requeued.
 func neverRan(d difference) bool {
 	return d.job != nil && !isStep(d) && (d.job.requeued || !d.scenario.ran[elementOf(d.row)])
+}
+
+// showsDefaultTime matches a time limit that Runink shows as the default of a partition, in minutes or as a time.
+func showsDefaultTime(d difference) bool {
+	return slices.ContainsFunc(d.scenario.config.Partitions, func(p Partition) bool {
+		return p.DefaultTime > 0 && runinkSays(fmt.Sprintf(`#?%[1]d|(00:)?%[1]d:00`, p.DefaultTime))(d)
+	})
 }
