@@ -28,6 +28,9 @@ func adapt(s, other *logical.Expr) *logical.Expr {
 		return cast(s.At, s, types.Float64)
 	case to.IsNumber():
 		return numberLiteral(strings.TrimSpace(s.Literal), s.At)
+	case to == types.Boolean:
+		parseLiteral(s, to) // The conversion reports a mistake only if a row reaches it.
+		return cast(s.At, s, to)
 	default:
 		return cast(s.At, s, to)
 	}

@@ -88,6 +88,9 @@ func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical
 		if e.ExactTypes && l.Type.IsNumber() && r.Type.IsNumber() && logical.HasFloat([]*logical.Expr{l, r}) {
 			l, r = asFloat(l), asFloat(r)
 		}
+		if !e.Postgres && l.Type == types.Time && r.Op == logical.OpText && isInterval(r.Literal) { // PostgreSQL reads a time of day.
+			r = intervalOfText(r.Literal, r.At)
+		}
 		return arithmetic(at, name, e.signed(l), e.signed(r))
 	case "/", "//":
 		l, r = asInteger(l), asInteger(r)
@@ -142,6 +145,8 @@ func arithmetic(at offset, name string, l, r *logical.Expr) *logical.Expr {
 		l = adapt(l, logical.IntLiteral(0, at))
 	case l.Type.HasDate() && r.Op == logical.OpText && isInterval(r.Literal):
 		r = intervalOfText(r.Literal, r.At)
+	case r.Type.HasDate() && l.Op == logical.OpText && isInterval(l.Literal) && name == "+":
+		l, r = r, intervalOfText(l.Literal, l.At)
 	case l.Type.HasDate() && r.Op == logical.OpText && name == "-", l.Type.IsNumber(), r.Type.IsNumber(), l.Type == types.Null:
 		l, r = adapt(l, r), adapt(r, l)
 	}
