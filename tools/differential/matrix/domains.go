@@ -47,7 +47,7 @@ func literalDomains() []*domain {
 		literals("null_literal", "null", `"NULL"`, "NULL", "NULL"),
 
 		texts("number_text", "cast_(u?int|float|decimal)|^op_", "2", "7", " 12 ", "+1", "-0", "1.5", "2.5", ".5", "1e2", "1_000", "0x1F", "128", "9223372036854775808", "inf", "nan"),
-		texts("boolean_text", "cast_boolean", "true", "f", "YES", "off", "1", " t "),
+		texts("boolean_text", "cast_boolean|^op_", "true", "f", "YES", "off", "1", " t "),
 		texts("date_text", "cast_(date|timestamp)|^op_|^date$|strptime|^to_(date|timestamp)$", "2024-02-29", "2024-2-9", "2024/02/09", "2023-02-29",
 			"2024-02-29 23:11:12", "2024-02-29 23:11:12-05", "2024-02-29T23:11:12.1234567Z", "2024-02-29 24:00", " 2024-02-29 ", "epoch", "-Infinity", "January"),
 		texts("time_text", "cast_time$|^op_", "09:30", "9:30:00", "23:59:59.9999999", "25:00", "12:00:00+02"),
@@ -124,3 +124,6 @@ func (d *domain) small() *domain {
 	}
 	return &small
 }
+
+// suits reports whether the generator gives the domain's values to an operation. Special texts have only some users.
+func (d *domain) suits(op *operation) bool { return d.users == nil || d.users.MatchString(op.name) }

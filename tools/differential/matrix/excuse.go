@@ -257,7 +257,7 @@ func (f failure) isLiteralNumber() bool {
 	asDouble := f.got
 	asDouble.typ = "DOUBLE"
 	return f.is("op_.*|coalesce|ifnull|nullif|greatest|least|if|deep_nesting") && hasNumber && f.got.status == answered &&
-		(f.other.status != answered || (f.verdict == wrongType || alike(asDouble, f.want())) && matches(`'(nan|inf|1e2)'`, f.query))
+		(f.other.status != answered || f.verdict == wrongType && alike(f.got, f.other) || (f.verdict == wrongType || alike(asDouble, f.want())) && matches(`'(nan|inf|1e2)'`, f.query))
 }
 
 func (f failure) changesDepth() bool {
@@ -276,7 +276,9 @@ func (f failure) isStrict() bool {
 	isAmbiguous := f.verdict == wrongRejection && strings.Contains(f.meaning.message, "Could not choose a best candidate") // Only PostgreSQL guesses the literal's type.
 	// DuckDB ignores the text after a date. PostgreSQL reads three digits as seconds, although they may be milliseconds.
 	hasMalformedClock := f.failsWith(`:\d\d:\d{3}`) || f.other.status != answered && f.failsWith(`:\d\d:\d\d.+" to a date`)
-	return isAmbiguous || hasMalformedClock || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
+	// PostgreSQL skips punctuation in an interval and reads hexadecimal floats. DuckDB does not convert an unused text.
+	isUnusedText := f.is("op_case") && f.failsWith(`"([$/]|0x).*" is not a valid`)
+	return isAmbiguous || hasMalformedClock || isUnusedText || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
 		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`(?i)'(epoch|-?infinity| .*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
 		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with")
 }
@@ -287,6 +289,7 @@ func (f failure) isFloatStatistic() bool {
 		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType || f.isCancellation()) ||
 		f.is("median|quantile_cont") && strings.HasPrefix(f.meaning.typ, "DECIMAL") && f.differsByAtMost(lastDigit(f.meaning.typ)) ||
 		f.is("sum|list_sum") && f.got.typ == "DOUBLE" && f.differsByAtMost(f.roundingOfSum()) ||
+		f.is("corr|covar_.*|stddev.*|var.*|regr_.*") && f.differsByAtMost(1e-12) || // The databases leave a rounding error in place of 0.
 		f.is("regr_intercept") && matches(`\d{10}`, f.query) && f.differsByAtMost(1e-6) ||
 		f.is("median") && f.got.typ == "INTERVAL" && f.verdict == wrongValue || // DuckDB takes the lower one of the two in the middle.
 		f.is("avg|mean") && matches("INTERVAL|TIME", f.got.typ) && f.differsByAtMost(2e-6) ||
@@ -306,5 +309,6 @@ func (f failure) isLenient() bool {
 	isLimit := f.other.status != rejected || matches(`(smallint|integer|value) out of range|null character|is not implemented|malformed array literal: "\[`, f.other.message)
 	hasOwnText := f.is("concat|concat_ws|op_concat|quote_literal|format|array_to_string") && f.meaning.status == refused && f.verdict == wrongValue && matches(`\[|STRUCT|BOOLEAN`, f.query)
 	keepsFraction := f.is("op_divide") && f.meaning.status == refused && integerType.MatchString(f.other.typ) && f.differsByAtMost(1)
-	return hasOwnText || keepsFraction || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
+	subtractsInterval := f.is("op_subtract") && f.verdict == wrongAnswer && strings.Contains(f.meaning.message, "STRING_LITERAL") && strings.HasPrefix(f.got.typ, "TIMESTAMP")
+	return hasOwnText || keepsFraction || subtractsInterval || f.verdict == wrongAnswer && isLimit && !f.is("cast_.*")
 }

@@ -33,20 +33,23 @@ func filter[T any](list []T, keep func(T) bool) []T {
 // requirement fixes the domain of one argument. The zero value requires nothing.
 type requirement struct {
 	domain   *domain
-	position int // modulo the number of arguments
+	position int     // modulo the number of arguments
+	others   *domain // of all other arguments; nil draws them
 }
 
 // call draws a call, which the databases may refuse.
 func (g generator) call(op *operation, required requirement) *call {
 	s := pick(g, op.signatures)
 	c := &call{op: op, template: s.template, shape: s.shape}
-	candidates := filter(g.domains, func(d *domain) bool { return d.users == nil || d.users.MatchString(op.name) })
+	candidates := filter(g.domains, func(d *domain) bool { return d.suits(op) })
 	hasColumns := s.shape != scalar || g.IntN(3) > 0
 	related := required.domain
 	for i, parameter := range s.parameters {
 		d := g.domainFor(parameter, related, candidates)
 		if required.domain != nil && i == required.position%len(s.parameters) {
 			d = required.domain
+		} else if required.others != nil {
+			d = required.others
 		}
 		if related == nil {
 			related = d

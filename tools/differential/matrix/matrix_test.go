@@ -92,7 +92,11 @@ func runMatrix(t *testing.T, r *runner) {
 		runBriefly(t, r, all)
 	} else {
 		r.outer = all
-		runLong(t, r, selected(t, "RUNINK_FUNCTION", all, func(op *operation) string { return op.name }))
+		run := runLong
+		if os.Getenv("RUNINK_PAIRS") != "" {
+			run = runPairs
+		}
+		run(t, r, selected(t, "RUNINK_FUNCTION", all, func(op *operation) string { return op.name }))
 	}
 	t.Log(&r.report)
 }
@@ -131,15 +135,16 @@ func runLong(t *testing.T, r *runner, operations []*operation) {
 	cases := testenv.Uint(t, "RUNINK_CASES", 2000)
 	types := selected(t, "RUNINK_TYPE", r.domains, func(d *domain) string { return d.Name })
 	allTypes := len(types) == len(r.domains)
-	if allTypes {
-		types = filter(types, func(d *domain) bool { return d.users == nil })
-	}
 	reported := map[known.Class]bool{}
 	run := func(op *operation, seed uint64) {
 		var required requirement
 		if seed%2 == 1 || !allTypes {
+			types := types
+			if allTypes {
+				types = filter(types, func(d *domain) bool { return d.suits(op) })
+			}
 			step := newGenerator(nil, op.name, seed>>32).IntN(1<<20) + int(uint32(seed)/2)
-			required = requirement{types[step%len(types)], step / len(types)}
+			required = requirement{domain: types[step%len(types)], position: step / len(types)}
 		}
 		if err := r.run(t.Context(), op, seed, required); err != nil {
 			t.Fatal(err)
@@ -165,6 +170,29 @@ func runLong(t *testing.T, r *runner, operations []*operation) {
 		}
 	}
 	t.Logf("RUNINK_SEED=%d", first)
+}
+
+// runPairs calls each operation with each selected type beside every type, in both orders. Random calls seldom reach a
+// given pair, and the overload that a literal selects depends on the pair.
+func runPairs(t *testing.T, r *runner, operations []*operation) {
+	r.casesPerCall = 4
+	seed := testenv.Uint(t, "RUNINK_SEED", 1) << 32
+	for _, op := range operations {
+		suits := func(d *domain) bool { return d.suits(op) }
+		for _, one := range filter(selected(t, "RUNINK_TYPE", r.domains, func(d *domain) string { return d.Name }), suits) {
+			for _, other := range filter(r.domains, suits) {
+				for position := range 2 {
+					seed++
+					if err := r.run(t.Context(), op, seed, requirement{one, position, other}); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+		}
+	}
+	for class, example := range r.report.failures {
+		t.Errorf("%s\n\t%s", class, example)
+	}
 }
 
 // selected returns the items whose whole name matches the regular expression in an environment variable, if it is set.

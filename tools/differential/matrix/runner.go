@@ -27,7 +27,10 @@ type runner struct {
 func (r *runner) run(ctx context.Context, op *operation, seed uint64, required requirement) error {
 	g := newGenerator(r.domains, op.name, seed)
 	attempts := 40
-	if required.domain != nil { // Most functions accept few types.
+	switch {
+	case required.others != nil:
+		attempts = 1
+	case required.domain != nil: // Most functions accept few types.
 		attempts = 5
 	}
 	c, result, err := r.find(ctx, attempts, func() *call { return g.call(op, required) })
