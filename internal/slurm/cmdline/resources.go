@@ -51,12 +51,24 @@ func setResources(s *plain.Spec, o *Options) {
 	inheritGPUType(s.PerNode, s.PerJob)
 	inheritGPUType(s.PerTask, s.PerNode)
 	inheritGPUType(s.PerTask, s.PerJob)
-	if perNode+perTask > 0 {
-		dropGPUs(s.PerJob)
-	}
 	if perTask > 0 {
-		dropGPUs(s.PerNode)
+		o.Fail("gpus-per-task", cmp.Or(dropGPUsFor(s.PerJob, s.PerTask), dropGPUsFor(s.PerNode, s.PerTask)))
+	} else if perNode > 0 {
+		o.Fail("gpus", dropGPUsFor(s.PerJob, s.PerNode))
 	}
+}
+
+// dropGPUsFor removes the GPUs of whole, which part describes too. It fails if the job would lose a type that way.
+func dropGPUsFor(whole, part map[string]int64) (err error) {
+	for _, name := range slices.Sorted(maps.Keys(whole)) {
+		if kind, isTyped := strings.CutPrefix(name, "gpu/"); isTyped && part[name]+part["gpu"] == 0 {
+			err = fmt.Errorf("the GPU type %s is missing from the count per node or per task; name the same types in all options", kind)
+		}
+		if isGPU(name) {
+			delete(whole, name)
+		}
+	}
+	return err
 }
 
 // inheritGPUType gives the untyped GPUs of part the type that all GPUs of whole have, if there is one.
@@ -128,14 +140,6 @@ func CountGPUs(counts map[string]int64) (sum int64) {
 		}
 	}
 	return sum
-}
-
-func dropGPUs(counts map[string]int64) {
-	for name := range counts {
-		if isGPU(name) {
-			delete(counts, name)
-		}
-	}
 }
 
 // parseGres parses NAME[:TYPE][:COUNT]. It returns NAME or NAME/TYPE, and the count, which defaults to 1.
