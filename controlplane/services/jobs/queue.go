@@ -75,8 +75,9 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 	if err := cmp.Or(r.endDropped(tx, now), r.trackDeadline(tx)); err != nil {
 		return err
 	}
-	justStarted := !r.Started && len(r.Remaining) == 0 && r.Waiting == 0
-	r.Started = r.Started || justStarted
+	isPlaced := len(r.Remaining) == 0 && r.Waiting == 0
+	justStarted := isPlaced && !r.Started
+	r.Started = isPlaced || r.Started && !tx.Has(feature.SlurmSites) // A later after: waits for a requeued job to start again.
 	if len(r.Remaining) == 0 && r.Active == 0 {
 		r.Ended = now
 		if !r.Failed || !tx.Has(feature.RequeueEnded) { // a failed job keeps its script, because it can be requeued until it moves to the ledger

@@ -288,6 +288,18 @@ func TestJobDependencies(t *testing.T) {
 	}
 }
 
+func TestAfterWaitsForARequeuedJob(t *testing.T) {
+	q := newJobQueue(t)
+	first := q.sbatch(&v1.JobSpec{})
+	q.waitState(first, "RUNNING")
+	q.must(q.change(ada, "requeuehold", first, ""))
+	q.waitState(first, "PENDING+ JobHeldUser")
+	second := q.sbatch(&v1.JobSpec{Name: "ok", Dependencies: []*v1.JobDependency{{Kind: "after", Job: first}}})
+	q.waitState(second, "PENDING Dependency")
+	q.must(q.change(ada, "release", first, ""))
+	q.waitState(second, "COMPLETED")
+}
+
 func TestScriptAndAccountOfAWaitingJob(t *testing.T) {
 	q := newJobQueue(t)
 	q.waitState(q.sbatch(&v1.JobSpec{CpusPerTask: 2}), "RUNNING")
