@@ -119,6 +119,7 @@ var behaviours = []Behaviour{
 		all(neverRan, with("Partition"), not(with("time TimeLimit")), timeLimits, showsDefaultTime), // Slurm shows the maximum until the job starts.
 		all(with("mem-per-gpu"), with("MinMemoryCPU MinMemoryNode"), in(`MemPerTres mem-per-tres memory_per_tres SLURM_MEM_PER_GPU`), runinkSays(`\(absent\)|N/A|""`)),
 		all(neverRan, with(interactingSizes), anyOf(sizes, gpuRequests)),
+		all(neverRan, with("nodelist"), func(d difference) bool { return strings.Contains(d.job.options["nodes"], "-") }, sizes),
 		all(anyOf(paths, in(`%[oZ] Command WorkDir (current_)?working_directory PWD SLURM_(SUBMIT|WORKING)_DIR`)), apartFrom(`/\.?`), with("chdir")),
 		all(gpuRequests, with("gres"), with("gpus-per-node"), slurmSays(`"?gres/gpu[^,]*,gres/gpu.*`)),
 		all(in(`NumNodes`), apartFrom(`-\d+`)),
