@@ -3,6 +3,7 @@
 package devnode
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -85,5 +86,38 @@ func TestTablesBetweenPipelines(t *testing.T) {
 	query("id,contact 2,BOB@EXAMPLE.ORG", "SELECT * FROM contacts")
 	m.runCLI("table", "drop", "shop.orders")
 	m.expect("on=shop.orders .* waiting for table shop.orders to be written", "schedule", "list")
+	m.interrupt()
+}
+
+// valuesOfEachType selects one row, in which every column but n is null if ${n} is a multiple of 5.
+const valuesOfEachType = `SELECT n, v.* FROM (SELECT ${n} AS n) LEFT JOIN LATERAL (SELECT 'user' || n || '@example.org' AS mail, n::TINYINT AS tiny,
+	18446744073709551615::UBIGINT AS unsigned, (n / 7)::REAL AS single, 'nan'::DOUBLE AS nan, (n / 3)::DECIMAL(38, 20) AS wide, n % 2 = 0 AS even,
+	DATE '0001-01-01' + n::INT AS day, TIME '23:59:59.999999' AS clock, TIMESTAMP '9999-12-31 01:02:03.000004' AS late, TIMESTAMPTZ '2026-03-01 00:00+01' AS zoned,
+	to_months(n) + INTERVAL '36 hours' AS span, 'f0000000-0000-4000-8000-00000000000b'::UUID AS id, '\x00\xFF'::BLOB AS bytes, 'low'::ENUM('low', 'high') AS level,
+	[{'a': n, 'b': ['', NULL]}] AS nested, MAP {'k': n / 2} AS pairs, '{"a": null}'::JSON AS document, '' AS blank) v ON n % 5 <> 0`
+
+//test:covers controlplane/runs/metastore controlplane/services/tables controlplane/services/forgetting pipeline/rewriter
+func TestSmallAppendsAreCompacted(t *testing.T) {
+	m := &team{devProcess: start(t, nil), dir: t.TempDir()}
+	m.waitFor(upMessage)
+	rowsOf := func(version int) string {
+		printed := m.runCLI("sql", "--herd", "dev", "--format", "csv", fmt.Sprintf("SELECT COLUMNS(*)::TEXT FROM read('table://log', version => %d)", version))
+		return printed[strings.Index(printed, "n,mail"):]
+	}
+	const appends = 32
+	for n := 1; n <= appends; n++ {
+		m.runCLI("sql", "--herd", "dev", "--out", "table://log", "--out-key", "mode=append", "--param", fmt.Sprint("n:int=", n), valuesOfEachType)
+	}
+	m.eventually("the compaction", func() bool {
+		return regexp.MustCompile(`log +dev +32 +32 +\S+ \S+ +1 `).MatchString(m.runCLI("table", "list"))
+	})
+	if merged, separate := rowsOf(appends), rowsOf(appends-1); !strings.HasPrefix(merged, separate) || !strings.Contains(merged, "32,user32@") {
+		t.Errorf("the merged file has the rows\n%s\nbut the earlier files have\n%s", merged, separate)
+	}
+	m.runCLI("catalog", "set", "dev/table://log", "--column", "mail", "--tag", "pii")
+	m.runCLI("forget", "user7@example.org", "--herd", "dev")
+	if rows := rowsOf(appends) + rowsOf(appends-1); strings.Contains(rows, "user7@") || strings.Count(rows, "user8@") != 2 {
+		t.Errorf("after forget, the last two versions have the rows\n%s", rows)
+	}
 	m.interrupt()
 }

@@ -67,14 +67,29 @@ func (c *copier) copyColumnar(f format.Columnar, in *io.SectionReader, out io.Wr
 		delete(options.Types, inFields[i].Name)
 	}
 	cc.record.json, cc.codec = records.NewWriter(inFields), vector.NewCodec(outFields, nil)
+	if cc.out, err = f.ForSink(options).Create(out, options.StoredFields(outFields)); err != nil {
+		return err
+	}
+	sizes := c.Sizes
+	if sizes == nil {
+		sizes = []int64{in.Size()}
+	}
+	var offset int64
+	for _, size := range sizes {
+		if err := cc.copyRows(f, source, io.NewSectionReader(in, offset, size)); err != nil {
+			return err
+		}
+		offset += size
+	}
+	return cc.out.Close()
+}
+
+func (c *columnCopier) copyRows(f format.Columnar, source *format.Source, in *io.SectionReader) (err error) {
 	file, err := f.Open(source, in, in.Size())
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	if cc.out, err = f.ForSink(options).Create(out, options.StoredFields(outFields)); err != nil {
-		return err
-	}
 	for !c.limitReached() {
 		part, err := file.Next()
 		if errors.Is(err, io.EOF) {
@@ -82,11 +97,11 @@ func (c *copier) copyColumnar(f format.Columnar, in *io.SectionReader, out io.Wr
 		} else if err != nil {
 			return err
 		}
-		if err := cc.copyPart(part); err != nil {
+		if err := c.copyPart(part); err != nil {
 			return err
 		}
 	}
-	return cc.out.Close()
+	return nil
 }
 
 func (c *columnCopier) copyPart(p format.ColumnPart) error {

@@ -34,7 +34,7 @@ type Write struct {
 }
 
 func compactionHint(n Name) string {
-	return fmt.Sprintf(`merge its files with: runink sql "FROM read('table://%[1]s')" --out table://%[1]s --herd %[2]s`, n.Table, n.Herd)
+	return fmt.Sprintf(`rewrite it with: runink sql "FROM read('table://%[1]s')" --out table://%[1]s --herd %[2]s`, n.Table, n.Herd)
 }
 
 // Check returns the error that Commit would return now because of the table's columns or files.
@@ -99,7 +99,7 @@ func (w *Write) Commit(tx *barn.Tx, m barn.Meta, run *model.Spec, parts []model.
 		v.Operation = OpAppend
 	}
 	if !w.Appends || !exists {
-		t.Name, t.Schema, t.Size = name, w.Schema, Size{}
+		t.Name, t.Schema, t.Size, t.Replaced = name, w.Schema, Size{}, t.Latest+1
 		return t.advance(tx, m, v)
 	}
 	schema, err := w.appendedSchema(&t)

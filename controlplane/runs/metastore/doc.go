@@ -2,10 +2,10 @@
 //
 //	/table/<herd>/<name>                  Table
 //	/tableversion/<herd>/<name>/<number>  Version
-//	/tablepin/<herd>/<name>/<run>         the oldest version that a run reads
+//	/tablepin/<herd>/<name>/<run>         the versions that a run reads
 //
 // The rows are in Parquet files, which are blobs of the artifact store. A version lists only the files that it adds to its parent,
-// so the cost of a commit does not depend on the size of the table.
+// so the cost of a commit does not depend on the size of the table. Small files are merged later (compaction.go).
 //
 // It guarantees the following:
 //   - The entry that commits a run advances all of the run's tables, or fails.

@@ -56,11 +56,15 @@ func newStore(t *testing.T) *store {
 		t.Fatal(err)
 	}
 	for _, digest := range digests {
-		if err := s.propose(artifacts.CmdRegister, fmt.Sprintf(`{"digest":%q,"size":1,"herd":"h"}`, digest)); err != nil {
-			t.Fatal(err)
-		}
+		s.register(digest)
 	}
 	return s
+}
+
+func (s *store) register(digest string) {
+	if err := s.propose(artifacts.CmdRegister, fmt.Sprintf(`{"digest":%q,"size":1,"herd":"h"}`, digest)); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func (s *store) propose(kind, payload string) error {
@@ -88,6 +92,7 @@ type machine struct {
 	versions []copied // numbered from 1
 	expired  int
 	readers  map[string]int // the version that each unfinished run reads
+	newest   map[string]int // the latest version when each of them began, which it reads too
 }
 
 type copied struct {
@@ -141,6 +146,7 @@ func (m *machine) StartOrFinishReader(t *rapid.T) {
 		run := rapid.SampledFrom(slices.Sorted(maps.Keys(m.readers))).Draw(t, "run")
 		m.must(t, func(tx *barn.Tx, _ barn.Meta) error { tx.Delete(model.LivePrefix + run); return nil })
 		delete(m.readers, run)
+		delete(m.newest, run)
 		return
 	}
 	run := fmt.Sprint("run", m.now.Unix())
@@ -148,7 +154,7 @@ func (m *machine) StartOrFinishReader(t *rapid.T) {
 		tx.Put(model.LivePrefix+run, []byte("{}"))
 		return metastore.Pin(tx, &model.Spec{ID: run, Herd: m.name.Herd, TableReads: []model.TableRead{{Table: m.name.Table, Version: number}, {Table: m.name.Table}}})
 	})
-	m.readers[run] = number
+	m.readers[run], m.newest[run] = number, len(m.versions)
 }
 
 func (m *machine) Expire(t *rapid.T) {
@@ -168,6 +174,31 @@ func (m *machine) ReplaceFile(t *rapid.T) {
 	}
 	for i, v := range m.versions {
 		m.versions[i].files = strings.Fields(strings.ReplaceAll(strings.Join(v.files, " "), pair[0], pair[1]))
+	}
+}
+
+// Compact merges files of any version, because the table may change while they are being merged.
+func (m *machine) Compact(t *rapid.T) {
+	old := m.versions[m.drawVersion(t)-1].files
+	first := rapid.IntRange(0, len(old)-1).Draw(t, "first")
+	old = old[first:rapid.IntRange(first+1, len(old)).Draw(t, "end")]
+	c := metastore.Compaction{Name: m.name, With: metastore.File{Digest: rapid.SampledFrom(digests).Draw(t, "merged"), Rows: 1, Bytes: 1}}
+	for _, digest := range old {
+		c.Old = append(c.Old, metastore.File{Digest: digest, Rows: 1, Bytes: 1})
+	}
+	var isApplied bool
+	m.must(t, func(tx *barn.Tx, meta barn.Meta) (err error) {
+		isApplied, err = c.Apply(tx, meta)
+		return err
+	})
+	m.register(c.With.Digest)
+	latest := &m.versions[len(m.versions)-1]
+	before, after, hasFiles := strings.Cut(strings.Join(latest.files, " "), strings.Join(old, " "))
+	if want := hasFiles && !slices.Contains(slices.Collect(maps.Values(m.newest)), len(m.versions)); isApplied != want {
+		t.Fatalf("applied = %t with the files %v and the readers %v", isApplied, latest.files, m.newest)
+	}
+	if isApplied {
+		latest.files = strings.Fields(before + c.With.Digest + after)
 	}
 }
 
@@ -206,10 +237,10 @@ func TestAgainstModel(t *testing.T) {
 	s, tables := newStore(t), 0
 	rapid.Check(t, func(t *rapid.T) {
 		tables++
-		m := &machine{store: s, name: metastore.Name{Herd: "h", Table: fmt.Sprint("t", tables)}, readers: map[string]int{}}
+		m := &machine{store: s, name: metastore.Name{Herd: "h", Table: fmt.Sprint("t", tables)}, readers: map[string]int{}, newest: map[string]int{}}
 		t.Repeat(map[string]func(*rapid.T){
 			"write": m.Write, "restore": m.Restore, "start or finish a reader": m.StartOrFinishReader, "expire": m.Expire,
-			"replace a file": m.ReplaceFile, "drop": m.Drop, "": m.Check,
+			"replace a file": m.ReplaceFile, "compact": m.Compact, "drop": m.Drop, "": m.Check,
 		})
 	})
 }

@@ -132,7 +132,7 @@ func TestPartitionsAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tables++
 		m := &partitionMachine{
-			machine: &machine{store: s, name: metastore.Name{Herd: "h", Table: fmt.Sprint("t", tables)}, readers: map[string]int{}}, commits: map[int]uint64{},
+			machine: &machine{store: s, name: metastore.Name{Herd: "h", Table: fmt.Sprint("t", tables)}, readers: map[string]int{}, newest: map[string]int{}}, commits: map[int]uint64{},
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"overwrite": m.Overwrite, "restore": m.Restore, "start or finish a reader": m.StartOrFinishReader, "expire": m.Expire,

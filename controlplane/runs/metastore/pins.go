@@ -12,8 +12,10 @@ import (
 // pin is in force while its run is unfinished. The next reader of the table deletes it afterwards, so the many ways in which a run
 // can end need not know about it.
 type pin struct {
-	Run     string `json:"run"`
-	Version int    `json:"version"`
+	Run string `json:"run"`
+	// Version and Newest are the first and the last version that the run reads.
+	Version int `json:"version"`
+	Newest  int `json:"newest"`
 }
 
 const pins barn.Table[pin] = "/tablepin/"
@@ -71,14 +73,14 @@ func Pin(tx *barn.Tx, run *model.Spec) error {
 	}
 	run.TableReads = reads
 	for _, read := range reads {
-		prefix, own := Name{run.Herd, read.Table}.key()+"/", pin{run.ID, read.Version}
+		prefix, own := Name{run.Herd, read.Table}.key()+"/", pin{run.ID, read.Version, read.Version}
 		all, err := pins.List(tx, prefix)
 		if err != nil {
 			return err
 		}
 		for _, p := range all {
 			if p.Run == run.ID {
-				own.Version = min(own.Version, p.Version)
+				own.Version, own.Newest = min(own.Version, p.Version), max(own.Newest, p.Newest)
 			} else if !p.isInForce(tx) {
 				pins.Delete(tx, prefix+p.Run)
 			}

@@ -48,6 +48,9 @@ type Table struct {
 	Updated time.Time    `json:"updated"`
 	Schema  table.Schema `json:"schema"`
 	Size    Size         `json:"size"`
+	// Replaced is the last version that has replaced all rows. Compacted is the log index of the last Compaction.
+	Replaced  int    `json:"replaced,omitempty"`
+	Compacted uint64 `json:"compacted,omitempty"`
 	// Layout is set if the table is partitioned. Empty is then a file without rows, if any run has written one.
 	Layout *table.Layout `json:"layout,omitempty"`
 	Empty  *File         `json:"empty,omitempty"`

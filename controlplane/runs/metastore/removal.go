@@ -53,13 +53,13 @@ func Expire(tx *barn.Tx, n Name, cutoff time.Time) error {
 	return cmp.Or(n.removeVersionsBefore(tx, t.Oldest), tables.Put(tx, n.key(), t))
 }
 
-func (n Name) removeVersionsBefore(tx *barn.Tx, oldest int) error {
+// removeVersionsBefore also releases those of the given files that no remaining version has.
+func (n Name) removeVersionsBefore(tx *barn.Tx, oldest int, released ...File) error {
 	all, err := versions.List(tx, n.key()+"/")
 	if err != nil {
 		return err
 	}
 	isAncestor, isKept := map[int]bool{}, map[string]bool{}
-	var released []File
 	for _, v := range slices.Backward(all) {
 		if v.Number < oldest && !isAncestor[v.Number] {
 			versions.Delete(tx, n.versionKey(v.Number))

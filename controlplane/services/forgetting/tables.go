@@ -44,7 +44,7 @@ func (w *sweep) searchTables(ctx context.Context) error {
 	}
 	before := w.record.OutputRows
 	for i := range all {
-		failure := errs.Wrap("table "+all[i].Table, w.searchTable(ctx, v, &all[i]))
+		failure := errs.Wrap("table "+all[i].Table, w.searchUntilStable(ctx, v, all[i]))
 		if err := w.reportFailure(ctx, "", failure, "repeat the command, or drop the table"); err != nil {
 			return err
 		}
@@ -74,6 +74,25 @@ func (w *sweep) reportLateReaders(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// searchUntilStable searches a table again if a compaction has copied its rows meanwhile. A later compaction cannot bring
+// the subject back, because it is refused once its files have been replaced.
+func (w *sweep) searchUntilStable(ctx context.Context, v barn.View, t metastore.Table) error {
+	for {
+		if err := w.searchTable(ctx, v, &t); err != nil || w.dryRun {
+			return err
+		}
+		var err error
+		if v, err = w.h.Barn.View(ctx, barn.Linearizable); err != nil {
+			return err
+		}
+		current, exists, err := metastore.Find(v, t.Name)
+		if err != nil || !exists || current.Compacted == t.Compacted {
+			return err
+		}
+		t = current
+	}
 }
 
 func (w *sweep) searchTable(ctx context.Context, v barn.View, t *metastore.Table) error {

@@ -3,6 +3,7 @@ package tables
 import (
 	"context"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -15,6 +16,7 @@ const (
 	cmdRestore = "tables.restore"
 	cmdDrop    = "tables.drop"
 	cmdExpire  = "tables.expire"
+	cmdCompact = "tables.compact"
 
 	principal      = "system:tables"
 	expireInterval = 10 * time.Minute
@@ -45,10 +47,16 @@ func register(reg *barn.Registry) {
 	reg.Handle(cmdExpire, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p expiry) (struct{}, error) {
 		return struct{}{}, metastore.Expire(tx, p.Name, p.Cutoff)
 	}), since, barn.Unaudited())
+	reg.Handle(cmdCompact, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, c metastore.Compaction) (bool, error) {
+		return c.Apply(tx, m)
+	}), since, barn.Unaudited())
 }
 
 // Lead implements service.Leader.
 func (s *server) Lead(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { (&compactor{s, map[metastore.Name]time.Time{}}).run(ctx) })
 	var clock retention.Cutoff
 	for {
 		if cutoff, isConfirmed := clock.At(time.Now(), metastore.VersionRetention); isConfirmed {

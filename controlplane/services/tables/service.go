@@ -1,4 +1,4 @@
-// Package tables serves the managed tables of package metastore, and expires their old versions.
+// Package tables serves the managed tables of package metastore, merges their small files, and expires their old versions.
 package tables
 
 import (

@@ -33,6 +33,8 @@ type Request struct {
 	// describes its own columns. The engine searches for Subjects in Columns or, if Columns is empty, in the PII
 	// columns.
 	State bool
+	// Sizes is set if the input consists of several columnar files, which become one.
+	Sizes []int64
 
 	// Mask replaces each value in a PII column with its masked form. Nulls are kept.
 	Mask bool
