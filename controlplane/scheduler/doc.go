@@ -41,7 +41,7 @@
 // dominant share after placement. The dominant share is the highest of CPU, memory and disk use, each as a fraction
 // of the node's capacity. Ties go to the node with fewer slices of the same run, and then to the first node by name.
 // Slices that must share a node are placed as one unit, and larger units are placed first, as in first-fit
-// decreasing.
+// decreasing. A node that holds the input of a slice comes before all others.
 //
 // Jobs are packed. A job takes the nodes with the lowest weight, and then the least free CPU, on which it fits. This
 // keeps entire nodes free for large jobs. If its slices do not fit, its tasks may be divided among the nodes that have

@@ -149,14 +149,15 @@ func (w *workingState) place(g *Group, o placeOptions) (layout, *Unplaced) {
 
 // unit is a set of the group's slices that must share a node.
 type unit struct {
-	slices   []int // indices into Group.Slices
-	name     string
-	needs    Resources
-	labels   []string
-	domains  []string
-	spread   bool
-	pinned   string // required node, if colocated with a placed slice of another region
-	assigned *node  // tentative assignment during the search
+	slices    []int // indices into Group.Slices
+	name      string
+	needs     Resources
+	labels    []string
+	domains   []string
+	preferred []string // see Slice.Prefer
+	spread    bool
+	pinned    string // required node, if colocated with a placed slice of another region
+	assigned  *node  // tentative assignment during the search
 }
 
 // newSearch combines g's slices into units. It returns a Reason instead if the constraints contradict each other, so
@@ -197,6 +198,7 @@ func newSearch(w *workingState, g *Group) (*search, *Reason) {
 		u.slices = append(u.slices, i)
 		u.needs = u.needs.Plus(sl.Needs)
 		u.labels = append(u.labels, sl.Labels...)
+		u.preferred = append(u.preferred, sl.Prefer...)
 		if sl.Domain != "" && !slices.Contains(u.domains, sl.Domain) {
 			u.domains = append(u.domains, sl.Domain)
 		}

@@ -43,6 +43,8 @@ func drawInstance(t *rapid.T, nodes, slices int) *instance {
 	draw := func(name string, others []string) Slice {
 		s := Slice{Name: name, Needs: Resources{MilliCPU: rapid.Int64Range(0, 3).Draw(t, "needs") * 500, Memory: rapid.Int64Range(0, 2).Draw(t, "needs memory") << 20}}
 		switch rapid.IntRange(0, 9).Draw(t, "constraint") {
+		case 4:
+			s.Prefer = []string{rapid.SampledFrom([]string{"n0", "n1", "gone"}).Draw(t, "preferred")}
 		case 0:
 			s.Labels = []string{rapid.SampledFrom([]string{"rack", "rack=a", "gpu=1", "none"}).Draw(t, "label")}
 		case 1:
@@ -413,5 +415,19 @@ func TestUnlinkedNodeTakesEntireGroup(t *testing.T) {
 				t.Errorf("placed on %q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+func TestPreferredNodeComesFirstIfItFits(t *testing.T) {
+	in := &instance{placed: []Placed{{Run: "busy", Herd: "h", Node: "n7", Slice: Slice{Name: "a", Needs: Resources{MilliCPU: 1000}}}}}
+	for i := range 2 * exhaustiveNodes {
+		in.nodes = append(in.nodes, Node{Name: fmt.Sprint("n", i), Capacity: Resources{MilliCPU: 2000}})
+	}
+	for _, run := range []string{"first", "second"} {
+		in.groups = append(in.groups, Group{Run: run, Herd: "h", Slices: []Slice{{Name: "a", Needs: Resources{MilliCPU: 1000}, Prefer: []string{"gone", "n7"}}}})
+	}
+	placed, _ := Place(in.state(), in.groups)
+	if len(placed) != 2 || placed[0].Assign[0].Node != "n7" || placed[1].Assign[0].Node == "n7" {
+		t.Errorf("placed = %+v, want only the first run on n7", placed)
 	}
 }

@@ -197,11 +197,12 @@ func (s *search) unassign(u *unit) {
 
 type candidate struct {
 	n        *node
+	isRemote bool // not among the preferred nodes
 	share    uint64
 	siblings int
 }
 
-// candidates returns up to s.width nodes on which u fits now, best first.
+// candidates returns up to s.width nodes on which u fits now, and its preferred ones, best first.
 func (s *search) candidates(u *unit) []candidate {
 	found := make([]candidate, 0, initialWidth)
 	consider := func(n *node) bool {
@@ -211,7 +212,7 @@ func (s *search) candidates(u *unit) []candidate {
 			if t := s.usage[n]; t != nil {
 				after, siblings = after.Plus(t.used), t.total
 			}
-			found = append(found, candidate{n, dominantShare(after, n.Capacity), siblings})
+			found = append(found, candidate{n, !slices.Contains(u.preferred, n.Name), dominantShare(after, n.Capacity), siblings})
 		}
 		return len(found) < s.width
 	}
@@ -228,9 +229,14 @@ func (s *search) candidates(u *unit) []candidate {
 		}
 	default:
 		s.w.eachByLoad(s.labelsOf(u), u.needs.MilliCPU, consider)
+		for _, name := range u.preferred { // They may not be among the least loaded.
+			if n := s.w.st.nodes[name]; n != nil && !slices.ContainsFunc(found, func(c candidate) bool { return c.n == n }) {
+				consider(n)
+			}
+		}
 	}
 	slices.SortFunc(found, func(a, b candidate) int {
-		if c := cmp.Or(cmp.Compare(a.share, b.share), cmp.Compare(a.siblings, b.siblings)); c != 0 {
+		if c := cmp.Or(b2i(a.isRemote)-b2i(b.isRemote), cmp.Compare(a.share, b.share), cmp.Compare(a.siblings, b.siblings)); c != 0 {
 			return c
 		}
 		return a.n.position - b.n.position

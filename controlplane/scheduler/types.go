@@ -39,6 +39,8 @@ type Slice struct {
 	ColocateWith []string // slices of the run that must be on the same node; symmetric
 	Domain       string   // node label; the run's slices with this Domain need nodes with equal values for it
 	SpreadNode   bool     // must not share a node with another slice of the run
+	// Prefer lists the nodes that hold the input of a pipeline's slice. They come first among the nodes on which it fits.
+	Prefer []string `json:",omitempty"`
 }
 
 // Group is one region of a run. Either all of its slices are placed, or none is.

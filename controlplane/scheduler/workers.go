@@ -175,7 +175,7 @@ func (w *workingState) chargeWorker(p *Placed, sign int64) {
 	}
 }
 
-// grow adds workers to the pools that want more, on the closest and then the least loaded nodes.
+// grow adds workers to the pools that want more, on the preferred, the closest and then the least loaded nodes.
 func (w *workingState) grow(pools []*pool) {
 	for _, p := range pools {
 		if p.size() >= p.Want {
@@ -183,8 +183,9 @@ func (w *workingState) grow(pools []*pool) {
 		}
 		p.candidates = slices.DeleteFunc(slices.Clone(w.index.nodes), func(n *node) bool { return !w.suitsWorker(p, n) })
 		home := w.st.nodes[p.Near]
+		isRemote := func(n *node) int { return b2i(!slices.Contains(p.Slice.Prefer, n.Name)) }
 		slices.SortStableFunc(p.candidates, func(a, b *node) int {
-			return cmp.Or(a.distanceTo(home)-b.distanceTo(home),
+			return cmp.Or(isRemote(a)-isRemote(b), a.distanceTo(home)-b.distanceTo(home),
 				cmp.Compare(dominantShare(w.draftOf(a).used, a.Capacity), dominantShare(w.draftOf(b).used, b.Capacity)))
 		})
 	}

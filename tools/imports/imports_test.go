@@ -68,7 +68,7 @@ var matrix = []rule{
 	{"controlplane/runs/metastore", []string{"internal", "controlplane/barn", "controlplane/artifacts", "controlplane/runs/model"}},
 	{"controlplane/runs/admission", []string{"api", "internal", "controlplane/barn", "controlplane/runs/depend", "controlplane/scheduler", "controlplane/artifacts", "controlplane/runs/model"}},
 	{"controlplane/runs/lifecycle", []string{"api", "internal", "controlplane/barn", "controlplane/scheduler", "controlplane/artifacts", "controlplane/runs/model", "controlplane/runs/depend", "controlplane/runs/metastore", "controlplane/runs/admission"}},
-	{"controlplane/runs/placement", []string{"internal", "controlplane/barn", "controlplane/scheduler", "controlplane/runs/model", "controlplane/runs/lifecycle"}},
+	{"controlplane/runs/placement", []string{"internal", "controlplane/barn", "controlplane/scheduler", "controlplane/runs/model", "controlplane/runs/metastore", "controlplane/runs/lifecycle"}},
 	{"controlplane/runs/streaming", []string{"api", "internal", "controlplane/barn", "controlplane/artifacts", "controlplane/retention", "controlplane/runs/model", "controlplane/runs/lifecycle"}},
 	{"controlplane/runs", []string{"api", "internal", "controlplane/barn", "controlplane/scheduler", "controlplane/artifacts", "controlplane/retention"}},
 	{"controlplane/apiserver/ui", []string{"api", "internal", "controlplane/apiserver/rest"}},

@@ -34,6 +34,7 @@ type placer struct {
 	nodes    map[string]model.NodeState
 	members  map[string]model.Member
 	draining map[string]bool
+	holders  tableHolders
 	placed   map[string]map[string]model.Placed // by node, then by run/slice
 	queued   map[regionKey]uint64               // epochs of the regions in the Queue
 	// proposed holds the epoch of each region whose placement has been accepted, until the watch delivers the events
@@ -189,6 +190,9 @@ func (p *placer) load(v barn.View) error {
 	p.placed, p.stranded = map[string]map[string]model.Placed{}, map[string]bool{}
 	p.queued, p.proposed = map[regionKey]uint64{}, map[regionKey]uint64{}
 	p.workers = map[string]bool{}
+	if p.holders == nil { // Barn does not have them, so they outlive a reload.
+		p.holders = tableHolders{}
+	}
 	p.sizes, p.coordinators, p.stopping = map[regionKey]model.Size{}, map[string]uint64{}, map[string]bool{}
 	p.now, p.nextChange, p.policy, p.gracePeriods = 0, 0, nil, map[string]gracePeriod{}
 	members, err := p.cfg.Directory.Nodes(v)
@@ -350,7 +354,16 @@ func (p *placer) enqueue(v barn.View, k regionKey, epoch uint64) error {
 			p.sizes[k], p.resizeDue, p.shrunk = model.Size{}, true, false // the next pass chooses the size
 		}
 	}
-	p.waiting.add(cmp.Or(spec.Eligible, spec.Submitted).UnixNano(), groupOf(spec, k.region), spec.Independent())
+	return p.queue(v, spec, k.region)
+}
+
+// queue adds a region to the Queue, or replaces it.
+func (p *placer) queue(v barn.View, spec *model.Spec, region int) error {
+	g := groupOf(spec, region)
+	if err := p.holders.prefer(v, spec, g.Slices); err != nil {
+		return err
+	}
+	p.waiting.add(cmp.Or(spec.Eligible, spec.Submitted).UnixNano(), g, spec.Independent())
 	return nil
 }
 
@@ -419,7 +432,7 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 		p.gracePeriods[run+"/"+slice] = gracePeriod{regionKey{run, pl.Region}, pl.Epoch, pl.StopAt}
 	}
 	p.update(func(st *scheduler.State) { st.Use(use) })
-	return nil
+	return p.holders.record(v, spec, sl, node)
 }
 
 func toSchedulerSlice(s *model.SliceSpec) scheduler.Slice {

@@ -44,7 +44,9 @@ func (p *placer) enlarge(v barn.View) error {
 			best = len(choices) - 1
 		}
 		p.leastMemory[k] = choices[len(choices)-1].Memory
-		p.resize(spec, k, choices[best])
+		if err := p.resize(v, spec, k, choices[best]); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -58,7 +60,9 @@ func (p *placer) shrink(v barn.View) error {
 		}
 		if least := p.leastMemory[k]; size.Memory > least {
 			size.Memory, p.resizeDue, p.shrunk = least, true, true
-			p.resize(spec, k, size)
+			if err := p.resize(v, spec, k, size); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -74,11 +78,12 @@ func (p *placer) isEnlarged(v barn.View, run string) bool {
 	return p.sizes[k].Memory > p.leastMemory[k]
 }
 
-func (p *placer) resize(spec *model.Spec, k regionKey, size model.Size) {
-	if p.sizes[k] != size {
-		p.sizes[k] = size
-		p.waiting.add(cmp.Or(spec.Eligible, spec.Submitted).UnixNano(), groupOf(spec.Resized(size), k.region), spec.Independent())
+func (p *placer) resize(v barn.View, spec *model.Spec, k regionKey, size model.Size) error {
+	if p.sizes[k] == size {
+		return nil
 	}
+	p.sizes[k] = size
+	return p.queue(v, spec.Resized(size), k.region)
 }
 
 // After running out of memory, a slice gets between minGrowth and maxGrowth times as much.

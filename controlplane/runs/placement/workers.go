@@ -159,6 +159,9 @@ func (p *placer) poolOf(v barn.View, slice string, change *lifecycle.WorkerChang
 		Run: spec.ID, Herd: spec.Herd, Terms: spec.Terms, Slice: toSchedulerSlice(spec.Resized(st.Scaling.Size).Slice(change.Home)),
 		Avoid: map[string]bool{}, Near: home.Node, SharesNodes: spec.CanShareNode(change.Home, change.Home),
 	}
+	if pool.Slice.Prefer, err = p.holders.nodesFor(v, spec, spec.Slice(change.Home)); err != nil {
+		return nil, err
+	}
 	if d := pool.Slice.Domain; d != "" {
 		ns := p.nodes[home.Node]
 		pool.Slice.Labels = append(slices.Clip(pool.Slice.Labels), d+"="+ns.AllLabels(home.Node)[d])

@@ -1,7 +1,9 @@
 package tables_test
 
 import (
+	"context"
 	"fmt"
+	"strings"
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -129,4 +131,28 @@ func TestMarksReachLaterTables(t *testing.T) {
 func TestOlderClusterRefusesTables(t *testing.T) {
 	c := inprocess.OneNodeAtVersion(t, 4)
 	expectError(t, inprocess.ErrOf(c.Runs().Submit(c.Context(), c.Request(pipeline{writes: []string{"t"}}.plan()))), "state version 5")
+}
+
+func TestReaderPrefersTheNodeThatHoldsTheTable(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	s.transform = func(params map[string]string, _ string) (string, bool) {
+		return strings.Repeat(params["text"], 16<<20), true
+	}
+	s.replace("t", "a")
+	s.run(pipeline{reads: []string{"t"}})
+	release := s.hold("b") // This run makes w1 the busier node.
+	defer release()
+	s.WaitRunning(s.Submit(pipeline{text: "b"}.plan()).Id)
+	idle := s.Worker("w2", inprocess.NewLiveSet())
+	idle.Features, idle.Work = s.agent.Features, func(context.Context, *v1.SliceAssignment) inprocess.Exit { return inprocess.Success(nil) }
+	idle.Start()
+	s.WaitReady("w2")
+	nodeOfReader := func() string {
+		id := s.Submit(pipeline{reads: []string{"t"}}.plan()).Id
+		nodeOf := func(r *v1.Run) string { return r.Regions[0].Slices[0].Node }
+		return nodeOf(s.AwaitRun(id, "was placed", func(r *v1.Run) bool { return nodeOf(r) != "" }))
+	}
+	if node := nodeOfReader(); node != "w1" {
+		t.Errorf("the second reader ran on %s, want w1", node)
+	}
 }
