@@ -101,7 +101,7 @@ func same(at offset, l, r *logical.Expr) *logical.Expr {
 // condition checks that the expression of a clause is a condition.
 func condition(clause string, s *logical.Expr) *logical.Expr {
 	if s.Op == logical.OpNull || s.Op == logical.OpText {
-		s = cast(s.At, s, types.Boolean)
+		s = adapt(s, null(types.Boolean, s.At))
 	}
 	if s.Type != types.Boolean {
 		fail(s.At, "compare it with a value", "the argument of %s is %s, but must be boolean", clause, typeName(s.Type))

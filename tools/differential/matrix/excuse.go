@@ -80,7 +80,7 @@ func (f failure) differsOnlyIn(normalize func(string) string) bool {
 
 func (f failure) isOracleFault() bool {
 	return f.meaning.status == crashed ||
-		f.is("cast_timestamp_ns") && matches(`' 2024|:\d\d(\.\d+)?[-+]\d\d`, f.query) || // Its other timestamps allow the spaces, and ignore the offset.
+		strings.Contains(f.query, "TIMESTAMP_NS") && (f.is("cast_timestamp_ns") || slices.Contains(f.types, "date_text")) && matches(`' 2024|:\d\d(\.\d+)?[-+]\d\d`, f.query) || // Its other timestamps allow the spaces, and ignore the offset.
 		f.is("cast_map.*") && strings.Contains(f.meaning.String(), "invalid") ||
 		f.is("cast_uint.*") && f.other.status == absent && strings.HasSuffix(f.got.String(), ` "0"`) && matches(`\(\(|'-0?\.`, f.query) || // It rejects -0.1 before it rounds.
 		f.is("make_interval") && f.failsWith("out of range") && matches(`\d{10}|e308|e38`, f.query) || // PostgreSQL 15 wraps around.
@@ -246,7 +246,8 @@ func (f failure) concernsJSON() bool {
 	isLabel := f.is("json_valid") && strings.Contains(f.query, "ENUM") // DuckDB makes it a JSON string.
 	isConversion := f.is("cast_(u?int|struct|list|map|binary).*|jsonb_array_length") && !alike(f.meaning, f.other)
 	losesNull := f.verdict == wrongValue && strings.Contains(f.query, "CAST('null' AS JSON)") && matches(`\[(NULL, )?(x\d|CAST\('null')|ROW\(`, f.query)
-	return isTextForDuckDB || isLabel || isConversion || losesNull || f.failsWith(`nested value|(by|comparing) JSON|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.verdict == wrongValue && same(f.got, f.want(), isSameJSON)
+	ordersWithList := f.is("greatest|least") && f.failsWith("to a list or a struct")
+	return isTextForDuckDB || ordersWithList || isLabel || isConversion || losesNull || f.failsWith(`nested value|(by|comparing) JSON|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.verdict == wrongValue && same(f.got, f.want(), isSameJSON)
 }
 
 var isoTime = regexp.MustCompile(`(-\d\d)T`)
