@@ -23,6 +23,8 @@ type change struct {
 	Signal   slicechan.Signal `json:"signal,omitzero"`
 	Update   *update          `json:"update,omitempty"`
 	Operator bool             `json:"operator,omitempty"`
+	// Releasable marks an operator's hold that the owner may release. It requires feature.SlurmSites.
+	Releasable bool `json:"releasable,omitempty"`
 }
 
 // Change implements JobService.
@@ -46,7 +48,8 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 		return nil, err
 	}
 	if c.Action == "uhold" {
-		c.Action, c.Operator = "hold", false
+		c.Releasable = c.Operator && v.Has(feature.SlurmSites)
+		c.Action, c.Operator = "hold", c.Releasable
 	}
 	c.Signal = slicechan.Signal{Number: req.GetSignal(), Script: req.GetToScript(), Steps: req.GetToSteps()}
 	if c.Action == "signal" && (c.Signal.Number == 0 || !c.Signal.Script && !c.Signal.Steps) {

@@ -52,6 +52,8 @@ func (c change) setHold(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *
 		r.HoldReason, r.Held, r.HeldByOperator = "", nil, nil
 	case isRelease:
 		r.HoldReason, r.Held = "", slices.Clone(r.HeldByOperator)
+	case c.Releasable:
+		r.HoldReason, r.HeldByOperator = reasonHeldUser, nil
 	case c.Operator:
 		r.HoldReason = reasonHeldAdmin
 	default:
@@ -80,7 +82,7 @@ func (c change) holdElements(tx *barn.Tx, r *record, tasks []task) error {
 	if byOperator, _ := affected.Split(r.HeldByOperator.Has); len(byOperator) > 0 && !c.Operator {
 		return errHeldByOperator(c.ID)
 	}
-	if c.Action != "release" {
+	if c.Action != "release" && !c.Releasable {
 		r.Held = r.Held.Union(affected)
 		if c.Operator {
 			r.HeldByOperator = r.HeldByOperator.Union(affected)
@@ -94,6 +96,9 @@ func (c change) holdElements(tx *barn.Tx, r *record, tasks []task) error {
 	}
 	_, r.Held = r.Held.Split(affected.Has)
 	_, r.HeldByOperator = r.HeldByOperator.Split(affected.Has)
+	if c.Releasable {
+		r.Held = r.Held.Union(affected)
+	}
 	return nil
 }
 

@@ -300,6 +300,23 @@ func TestAfterWaitsForARequeuedJob(t *testing.T) {
 	q.waitState(second, "COMPLETED")
 }
 
+func TestOperatorHandsAHoldToTheOwner(t *testing.T) {
+	q := newJobQueue(t)
+	for _, c := range []struct{ array, held, handed string }{{}, {"1", "1", ""}, {"1", "", "1"}} {
+		req := jobRequest(ada, &v1.JobSpec{Name: "ok", Array: c.array})
+		req.Hold = true
+		submitted, err := q.jobs.Submit(q.Context(), req)
+		q.must(err)
+		id := submitted.Id
+		q.must(q.change(0, "hold", id, c.held))
+		q.waitState(id, strings.TrimSpace(c.array+" PENDING JobHeldAdmin"))
+		q.must(q.change(0, "uhold", id, c.handed))
+		q.waitState(id, strings.TrimSpace(c.array+" PENDING JobHeldUser"))
+		q.must(q.change(ada, "release", id, ""))
+		q.waitState(id, strings.TrimSpace(c.array+" COMPLETED"))
+	}
+}
+
 func TestScriptAndAccountOfAWaitingJob(t *testing.T) {
 	q := newJobQueue(t)
 	q.waitState(q.sbatch(&v1.JobSpec{CpusPerTask: 2}), "RUNNING")
