@@ -158,7 +158,7 @@ func equivalent(field, a, b string, elapsed time.Duration) bool {
 		const mostCPUs = 24 // some fields are multiplied by the job's CPUs
 		x, isDuration := seconds(a)
 		y, bothAre := seconds(b)
-		sameForm := x != y && strings.Contains(a, ":") == strings.Contains(b, ":")
+		sameForm := x != y && (strings.Contains(a, ":") == strings.Contains(b, ":") || min(x, y) < 0)
 		return isDuration && bothAre && sameForm && max(x-y, y-x) <= tolerance*mostCPUs
 	}
 	blank := func(moment string) string { return strings.Repeat("?", len(moment)) }
@@ -170,6 +170,9 @@ func equivalent(field, a, b string, elapsed time.Duration) bool {
 }
 
 func seconds(text string) (total int64, ok bool) {
+	if strings.TrimSpace(text) == "INVALID" { // the time left of a job that has exceeded its limit
+		return -1, true
+	}
 	match := durationPattern.FindStringSubmatch(strings.TrimSpace(text))
 	if match == nil {
 		return 0, false
