@@ -52,7 +52,7 @@ setup: ## install everything the tests need (Debian packages, Go modules, server
 	  tools/setup.sh $(QEMU_PACKAGES) $(MEDIA_PACKAGES) $(TEST_PACKAGES) $(SERVER_PACKAGES) $(NPM) && wait $$!
 	cd examples/flights && go mod download
 	@$(MAKE) --no-print-directory $(SERVERS) tools/duckdb/node_modules
-	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/postgres build/python; fi
+	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/postgres build/python build/dbt; fi
 
 # The OpenID provider, the type checker and DuckDB come from npm. None of their packages needs install scripts.
 tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckdb/node_modules editors/vscode/node_modules: %/node_modules: %/package-lock.json
@@ -343,10 +343,11 @@ PYTHON_SOURCES := clients/python pipeline/execstep examples/classify examples/gp
   tools/differential/paths/peers
 
 .PHONY: check-python
-check-python: build/python ## format, lint and type-check the Python client and Python steps; needs micromamba
-	build/python/bin/ruff format --config tools/typecheck/pyproject.toml --no-cache --diff $(PYTHON_SOURCES)
-	build/python/bin/ruff check --config tools/typecheck/pyproject.toml --no-cache $(PYTHON_SOURCES)
+check-python: build/python build/dbt ## format, lint and type-check the Python client and Python steps; needs micromamba
+	build/python/bin/ruff format --config tools/typecheck/pyproject.toml --no-cache --diff $(PYTHON_SOURCES) clients/dbt
+	build/python/bin/ruff check --config tools/typecheck/pyproject.toml --no-cache $(PYTHON_SOURCES) clients/dbt
 	build/python/bin/mypy --config-file tools/typecheck/pyproject.toml $(PYTHON_SOURCES)
+	MYPYPATH=clients/dbt build/python/bin/mypy --config-file tools/typecheck/pyproject.toml --python-executable build/dbt/bin/python --explicit-package-bases clients/dbt
 
 .PHONY: generated
 generated: generate ## regenerate code and compare it with the committed files

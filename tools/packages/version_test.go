@@ -64,9 +64,11 @@ func TestVersionSortsBetweenReleases(t *testing.T) {
 func TestClientVersions(t *testing.T) {
 	want := strings.TrimPrefix(buildinfo.Devel, "v")
 	for file, pattern := range map[string]string{
-		"clients/python/pyproject.toml":    `(?m)^version = "(.*)"`,
-		"editors/vscode/package.json":      `"version": "(.*)"`,
-		"editors/vscode/package-lock.json": `"version": "(.*)"`,
+		"clients/dbt/pyproject.toml":                     `(?m)^version = "(.*)"`,
+		"clients/dbt/dbt/adapters/runink/__version__.py": `version = "(.*)"`,
+		"clients/python/pyproject.toml":                  `(?m)^version = "(.*)"`,
+		"editors/vscode/package.json":                    `"version": "(.*)"`,
+		"editors/vscode/package-lock.json":               `"version": "(.*)"`,
 	} {
 		if got := firstMatch(t, file, pattern); got != want {
 			t.Errorf("%s has version %s, want %s as in buildinfo.Devel", file, got, want)

@@ -1,0 +1,1 @@
+version = "0.4.1-dev"

@@ -1,0 +1,106 @@
+{% materialization incremental, adapter='runink' %}
+  {% call runink_build() %}
+    {% call statement('main') -%}
+      {%- if load_cached_relation(this) is none or should_full_refresh() -%}
+        {{ create_table_as(false, this, sql) }}
+      {%- else -%}
+        {{ runink_increment(this.render(), sql) }}
+      {%- endif -%}
+    {%- endcall %}
+  {% endcall %}
+  {% do return(runink_built()) %}
+{% endmaterialization %}
+
+{#- Only an append adds a file. Any other change writes the whole table, and fails if another run has written it meanwhile. -#}
+{% macro runink_increment(table, sql) -%}
+  {%- if config.get('contract', {}).enforced %}{% do get_assert_columns_equivalent(sql) %}{% endif -%}
+  {%- set old, new = adapter.get_columns_in_relation(this), adapter.get_column_schema_from_query(sql) -%}
+  {%- set columns = runink_columns_after_change(old, new) -%}
+  {%- set is_replaced = runink_is_replaced() | trim -%}
+  {%- set new_rows -%}
+    select {{ runink_cast(new, columns) }} from ({{ sql }}
+    )
+  {%- endset -%}
+  {%- if not is_replaced and columns == old -%}
+    insert into {{ table }} by name {{ new_rows }}
+  {%- else -%}
+    create table {{ table }} as with dbt_new_rows as ({{ new_rows }})
+    select {{ runink_cast(old, columns) }} from {{ table }} as DBT_INTERNAL_DEST where ({{ is_replaced or 'false' }}) is not true
+    union all
+    {{ runink_new_rows() }}
+  {%- endif -%}
+{%- endmacro %}
+
+{% macro runink_strategy() %}
+  {% set strategy = config.get('incremental_strategy') or ('delete+insert' if config.get('unique_key') else 'append') %}
+  {% if strategy not in adapter.valid_incremental_strategies() %}
+    {% do exceptions.raise_compiler_error('incremental_strategy must be one of ' ~ adapter.valid_incremental_strategies() | join(', ')) %}
+  {% endif %}
+  {% for key in ('merge_update_columns', 'merge_exclude_columns') if config.get(key) %}
+    {% do exceptions.raise_compiler_error('Runink does not support ' ~ key ~ '; select the old values from {{ this }} instead') %}
+  {% endfor %}
+  {% do return(strategy) %}
+{% endmacro %}
+
+{% macro runink_keys() %}
+  {% set key = config.get('unique_key') or [] %}
+  {% do return([key] if key is string else key) %}
+{% endmacro %}
+
+{#- The condition for the rows of the table that the new ones replace, or nothing. -#}
+{% macro runink_is_replaced() %}
+  {% set strategy, time = runink_strategy(), config.get('event_time') %}
+  {% set predicates = config.get('predicates') or config.get('incremental_predicates') or [] %}
+  {% if strategy == 'microbatch' %}
+    {{ time }} >= '{{ model.batch.event_time_start }}' and {{ time }} < '{{ model.batch.event_time_end }}'
+    {% for predicate in predicates %} and ({{ predicate }}){% endfor %}
+  {% elif strategy != 'append' and runink_keys() %}
+    ({{ runink_keys() | join(', ') }}) in (select {{ runink_keys() | join(', ') }} from dbt_new_rows)
+    {% for predicate in predicates %} and ({{ predicate }}){% endfor %}
+  {% endif %}
+{% endmacro %}
+
+{#- A merge must not give a key two rows. SQL has no function that raises an error, but the cast names the cause. -#}
+{% macro runink_new_rows() -%}
+  select * from dbt_new_rows
+  {%- if runink_strategy() == 'merge' and runink_keys() %}
+    qualify cast(case
+      when count(*) over (partition by {{ runink_keys() | join(', ') }}) = 1 or {{ runink_keys() | join(' is null or ') }} is null then 'true'
+      else 'duplicate unique_key'
+    end as boolean)
+  {%- endif -%}
+{%- endmacro %}
+
+{#- Applies on_schema_change to the columns of the table and of the query. -#}
+{% macro runink_columns_after_change(old, new) %}
+  {% set policy = incremental_validate_on_schema_change(config.get('on_schema_change'), default='ignore') %}
+  {% set added, removed = runink_missing(new, old), runink_missing(old, new) %}
+  {% if policy == 'sync_all_columns' %}
+    {% do return(new) %}
+  {% elif policy == 'append_new_columns' %}
+    {% do return(old + added) %}
+  {% elif removed or policy == 'fail' and (added or diff_column_data_types(new, old)) %}
+    {% do exceptions.raise_compiler_error(
+      'the model has the columns ' ~ runink_describe(new) ~ ', but its table has ' ~ runink_describe(old)
+      ~ '; set on_schema_change, or use --full-refresh') %}
+  {% endif %}
+  {% do return(old) %}
+{% endmacro %}
+
+{% macro runink_missing(columns, others) %}
+  {% set names, missing = others | map(attribute='name') | map('lower') | list, [] %}
+  {% for column in columns if column.name | lower not in names %}{% do missing.append(column) %}{% endfor %}
+  {% do return(missing) %}
+{% endmacro %}
+
+{% macro runink_describe(columns) -%}
+  ({% for column in columns %}{{ column.name }} {{ column.dtype }}{{ ', ' if not loop.last }}{% endfor %})
+{%- endmacro %}
+
+{#- A select list that gives rows with the columns `given` the columns `wanted`. -#}
+{% macro runink_cast(given, wanted) -%}
+  {%- for column in wanted -%}
+    {%- set name = adapter.quote(column.name) -%}
+    cast({{ 'null' if runink_missing([column], given) else name }} as {{ column.dtype }}) as {{ name }}{{ ', ' if not loop.last }}
+  {%- endfor -%}
+{%- endmacro %}

@@ -1,0 +1,81 @@
+"""Builds testdata/shop after random changes, locally or in the herd $RUNINK_TEST_HERD, and compares it with a model."""
+
+import datetime
+import decimal
+import json
+import os
+import random
+import shutil
+import tempfile
+import unittest
+from collections import Counter
+from pathlib import Path
+
+import pyarrow as pa
+from dbt.adapters.runink.session import Session
+from dbt.artifacts.schemas.run import RunExecutionResult
+from dbt.cli.main import dbtRunner
+
+FIRST_DAY = datetime.date(2026, 3, 1)
+THREE_DAYS = "--event-time-start=2026-03-01", "--event-time-end=2026-03-04"
+
+Row = tuple[object, ...]
+
+
+class ShopTest(unittest.TestCase):
+    def setUp(self) -> None:
+        folder = tempfile.mkdtemp()
+        self.addCleanup(shutil.rmtree, folder)
+        shutil.copytree(Path(__file__).parent / "testdata" / "shop", folder, dirs_exist_ok=True)
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir(folder)
+        self.session = Session(os.environ.setdefault("RUNINK_TEST_HERD", ""), None, folder, "duckdb")
+
+    def dbt(self, *args: str) -> str:
+        """Returns the messages of the nodes that failed."""
+        outcome = dbtRunner().invoke([*args, "--quiet"])
+        if outcome.exception:
+            raise outcome.exception
+        nodes = outcome.result.results if isinstance(outcome.result, RunExecutionResult) else []
+        failures = "\n".join(str(node.message) for node in nodes if node.status in ("error", "fail", "partial success"))
+        self.assertEqual(outcome.success, not failures, failures)
+        return failures
+
+    def expect(self, table: str, rows: list[Row]) -> None:
+        found = self.session.query(f"from shop.{table}").to_pylist()
+        self.assertEqual(Counter(tuple(row.values()) for row in found), Counter(rows), table)
+
+    def test_loads(self) -> None:
+        draw = random.Random(int(os.environ.get("RUNINK_SEED", "1")))
+        log: list[Row] = []
+        latest: dict[int, int] = {}
+        items: dict[tuple[int, datetime.date], int | None] = {}
+        daily: Counter[datetime.date] = Counter()
+        for load in range(3):
+            ids = draw.sample(range(8), draw.randint(2, 6))
+            days = [FIRST_DAY + datetime.timedelta(draw.randrange(3)) for _ in ids]
+            amounts = [draw.randrange(100) for _ in ids]
+            changes = pa.table({"load": [load] * len(ids), "id": ids, "day": days, "amount": amounts})
+            self.session.write("raw.changes", "from new", "append", {"new": changes})
+            self.assertEqual(self.dbt("build", *THREE_DAYS), "")
+            for key, day, amount in zip(ids, days, amounts, strict=True):
+                log.append((load, key, amount))
+                latest[key], items[key, day] = amount, amount if load else None
+                daily[day] += 1
+            self.expect("log", log)
+            self.expect("latest", list(latest.items()))
+            self.expect("daily", list(daily.items()))
+        self.expect("items", [(*key, copy, amount) for key, amount in items.items() for copy in (1, 2)])
+        self.expect("totals", [(sum(latest.values()), "-".join(map(str, sorted(latest)[:2])), 28)])
+        self.expect("builds", [(1,)] * 3)
+        north = 1, "North, upper", "01234", decimal.Decimal("0.19"), 0.5, datetime.date(2020, 2, 29), True
+        self.expect("regions", [north, (2, None, "99999", decimal.Decimal("0.075"), 0.001, None, False)])
+
+        self.assertIn("duplicate unique_key", self.dbt("run", "--select=latest", "--vars={duplicates: true}"))
+        self.expect("latest", list(latest.items()))
+        self.assertEqual(self.dbt("run", "--select=latest", "--full-refresh"), "")
+        self.expect("latest", list(zip(ids, amounts, strict=True)))
+
+        self.dbt("docs", "generate", "--no-compile")
+        catalog = json.loads(Path("target/catalog.json").read_text())
+        self.assertEqual(catalog["nodes"]["seed.shop.regions"]["columns"]["tax"]["type"], "DECIMAL(4,3)")

@@ -1,0 +1,1 @@
+select * from {{ source('raw', 'changes') }} -- a comment may end a model

@@ -1,0 +1,4 @@
+shop:
+  target: test
+  outputs:
+    test: {type: runink, schema: shop, herd: "{{ env_var('RUNINK_TEST_HERD') }}", threads: 2}
