@@ -101,7 +101,7 @@ func TestSmallAppendsAreCompacted(t *testing.T) {
 	m := &team{devProcess: start(t, nil), dir: t.TempDir()}
 	m.waitFor(upMessage)
 	rowsOf := func(version int) string {
-		printed := m.runCLI("sql", "--herd", "dev", "--format", "csv", fmt.Sprintf("SELECT COLUMNS(*)::TEXT FROM read('table://log', version => %d)", version))
+		printed := m.runCLI("sql", "--herd", "dev", "--format", "csv", fmt.Sprintf("SELECT * REPLACE (nan::TEXT AS nan) FROM read('table://log', version => %d)", version))
 		return printed[strings.Index(printed, "n,mail"):]
 	}
 	const appends = 32
