@@ -21,13 +21,14 @@
     select {{ runink_cast(new, columns) }} from ({{ sql }}
     )
   {%- endset -%}
+  {%- if is_replaced and runink_strategy() == 'merge' %}{% do runink_check_keys_are_unique(new_rows) %}{% endif -%}
   {%- if not is_replaced and columns == old -%}
     insert into {{ table }} by name {{ new_rows }}
   {%- else -%}
     create table {{ table }} as with dbt_new_rows as ({{ new_rows }})
     select {{ runink_cast(old, columns) }} from {{ table }} as DBT_INTERNAL_DEST where ({{ is_replaced or 'false' }}) is not true
     union all
-    {{ runink_new_rows() }}
+    select * from dbt_new_rows
   {%- endif -%}
 {%- endmacro %}
 
@@ -60,16 +61,16 @@
   {% endif %}
 {% endmacro %}
 
-{#- A merge must not give a key two rows. SQL has no function that raises an error, but the cast names the cause. -#}
-{% macro runink_new_rows() -%}
-  select * from dbt_new_rows
-  {%- if runink_strategy() == 'merge' and runink_keys() %}
-    qualify cast(case
-      when count(*) over (partition by {{ runink_keys() | join(', ') }}) = 1 or {{ runink_keys() | join(' is null or ') }} is null then 'true'
-      else 'duplicate unique_key'
-    end as boolean)
-  {%- endif -%}
-{%- endmacro %}
+{% macro runink_check_keys_are_unique(new_rows) %}
+  {% set keys = runink_keys() | join(', ') %}
+  {% set duplicates %}
+    select count(*) from ({{ new_rows }}) where {{ runink_keys() | join(' is not null and ') }} is not null
+    group by {{ keys }} having count(*) > 1 limit 1
+  {% endset %}
+  {% if run_query(duplicates) | length %}
+    {% do exceptions.raise_compiler_error('duplicate unique_key: several new rows have the same ' ~ keys ~ '; remove them, or use delete+insert') %}
+  {% endif %}
+{% endmacro %}
 
 {#- Applies on_schema_change to the columns of the table and of the query. -#}
 {% macro runink_columns_after_change(old, new) %}
