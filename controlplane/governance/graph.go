@@ -33,8 +33,10 @@ type Query struct {
 const (
 	defaultDepth = 5
 	maxNodes     = 2000
-	maxVersions  = 20 // maximum number of runs to follow from one dataset
 )
+
+// MaxVersions is the number of runs that the graph follows from one dataset.
+const MaxVersions = 20
 
 // Walk returns the part of the graph that q selects. Each node and edge appears once.
 //
@@ -133,7 +135,7 @@ func (w *walk) fromDataset() error {
 	prefix := usePrefix + escapeDataset(w.q.Dataset) + "/"
 	w.r.Range(prefix, func(key string, v barn.Value) bool {
 		useCount++
-		if useCount > maxVersions {
+		if useCount > MaxVersions {
 			w.out.Truncated = true
 			return false
 		}
@@ -249,6 +251,12 @@ func (w *walk) followDatasets(rec *Record, keep []bool, depth int) error {
 		}
 		up := !n.Written
 		if up && !w.q.Up || !up && !w.q.Down {
+			continue
+		}
+		if len(n.Writers) > 0 {
+			if err := w.followWriters(rec, &n, depth); err != nil {
+				return err
+			}
 			continue
 		}
 		if err := w.followPipelineDataset(w.nodeID(rec, &n), DatasetID(rec.Herd, n.Name), up, depth); err != nil {

@@ -63,6 +63,8 @@ type Node struct {
 	Contract string           `json:"contract,omitempty"`
 	Schema   string           `json:"schema,omitempty"` // digest of the contract
 	Rejected map[string]int64 `json:"rejected,omitempty"`
+	// Writers lists up to MaxVersions runs whose rows were read from a managed table.
+	Writers []string `json:"writers,omitempty"`
 }
 
 // Edge records the flow of rows from one node to another.

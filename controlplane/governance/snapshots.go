@@ -8,6 +8,34 @@ const maxSnapshots = 3
 // snapshotRead records that a run in the graph read a snapshot of a table.
 type snapshotRead struct{ node, snapshot string }
 
+// followWriters continues the walk in the runs that have written what the input n has read from a managed table.
+func (w *walk) followWriters(rec *Record, n *Node, depth int) error {
+	if depth >= w.q.Depth || len(w.out.Nodes) >= maxNodes {
+		w.out.Truncated = true
+		return nil
+	}
+	w.out.Truncated = w.out.Truncated || len(n.Writers) == MaxVersions
+	for _, run := range n.Writers {
+		writer, err := w.record(run)
+		if err != nil {
+			return err
+		}
+		if writer == nil { // Its record has been removed.
+			continue
+		}
+		for _, output := range writer.Nodes {
+			if !output.Written || output.Name != n.Name {
+				continue
+			}
+			usage := &DatasetUsage{Run: run, URI: output.Name, Digest: output.Digest}
+			if err := w.addPipeline(w.nodeID(rec, n), DatasetID(rec.Herd, n.Name), usage, true, depth+1); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // nameSnapshots labels each table with the snapshots that were read. It follows mergeSameDatasets, because all readers
 // of a table share one node, which may be the node of the table's writer.
 func (w *walk) nameSnapshots() {

@@ -122,12 +122,9 @@ func (m *Manager) TableFiles(r barn.Reader, node, run, block string) ([]metastor
 	if err != nil {
 		return nil, err
 	}
-	var within *metastore.Interval
-	if read.Range != nil {
-		within = &metastore.Interval{Column: read.Range.Column}
-		if within.From, within.To, err = read.Range.Bounds(spec.Params); err != nil {
-			return nil, err
-		}
+	within, err := metastore.IntervalOf(read, spec.Params)
+	if err != nil {
+		return nil, err
 	}
 	return t.Files(r, read.Version, within)
 }

@@ -38,6 +38,7 @@ type Partition struct {
 type PartitionContent struct {
 	Version int    `json:"version"`
 	Files   []File `json:"files,omitempty"`
+	Run     string `json:"run,omitempty"` // has written the files
 	// IsAbsent is set by the restore of a version that did not have the partition.
 	IsAbsent bool `json:"absent,omitempty"`
 }
@@ -120,7 +121,7 @@ func (t *Table) overwrite(tx *barn.Tx, m barn.Meta, v Version, target Partition,
 			WithHint("to replace its rows, run the partition again")
 	}
 	p.Submitted = spec.Created
-	if err := t.setPartition(tx, m, &p, PartitionContent{Files: t.withoutEmpty(tx, v.Files)}); err != nil {
+	if err := t.setPartition(tx, m, &p, PartitionContent{Files: t.withoutEmpty(tx, v.Files), Run: v.Run}); err != nil {
 		return err
 	}
 	v.Operation, v.Partition, v.Files, v.Schema, v.Size = OpOverwrite, p.Name, nil, nil, new(t.Size)
@@ -169,23 +170,52 @@ type Interval struct {
 	From, To time.Time
 }
 
+// IntervalOf returns the interval to which a source is limited, or nil.
+func IntervalOf(read model.TableRead, params map[string]string) (*Interval, error) {
+	if read.Range == nil {
+		return nil, nil
+	}
+	from, to, err := read.Range.Bounds(params)
+	return &Interval{read.Range.Column, from, to}, err
+}
+
 // partitionFiles returns the files of a version that may have rows in an interval, which may be nil. A reader gets at
 // least one file, because it needs the columns.
-func (t *Table) partitionFiles(r barn.Reader, number int, within *Interval) (files []File, _ error) {
-	other := t.Empty
-	err := partitions.Each(r, t.key()+"/", func(p Partition) bool {
-		own := p.filesAt(number)
-		if within == nil || within.Column != t.Layout.Column || p.From.Before(within.To) && within.From.Before(p.To) {
-			files = append(files, own...)
-		} else if len(own) > 0 {
-			other = cmp.Or(other, &own[0])
-		}
+func (t *Table) partitionFiles(r barn.Reader, number int, within *Interval) (files []File, err error) {
+	add := func(p Partition) bool {
+		files = append(files, p.filesAt(number)...)
 		return true
-	})
-	if len(files) == 0 && other != nil {
-		files = []File{*other}
 	}
-	return files, err
+	if err := t.eachPartition(r, within, add); err != nil || len(files) > 0 {
+		return files, err
+	}
+	if t.Empty != nil {
+		return []File{*t.Empty}, nil
+	}
+	err = partitions.Each(r, t.key()+"/", func(p Partition) bool { return add(p) && len(files) == 0 })
+	return files[:min(len(files), 1)], err
+}
+
+// maxZoneOffset covers the difference between a local time and the instant at which the clocks show it.
+const maxZoneOffset = 16 * time.Hour
+
+// eachPartition visits the partitions that may have rows in an interval, which may be nil. It looks them up, so its cost does not
+// depend on the number of the others.
+func (t *Table) eachPartition(r barn.Reader, within *Interval, visit func(Partition) bool) error {
+	if within == nil || within.Column != t.Layout.Column {
+		return partitions.Each(r, t.key()+"/", visit)
+	}
+	calendar, err := t.Layout.Calendar()
+	if err != nil {
+		return errs.WrapAs(errs.Corrupt, "read table "+t.Table, err)
+	}
+	for period := calendar.At(within.From.Add(-maxZoneOffset)); period.Start.Before(within.To.Add(maxZoneOffset)); period = calendar.Next(period) {
+		p, _, err := FindPartition(r, t.Name, period.Name)
+		if err != nil || p.From.Before(within.To) && within.From.Before(p.To) && !visit(p) {
+			return err
+		}
+	}
+	return nil
 }
 
 // expirePartitions releases the contents that no version from oldest on can see.

@@ -173,6 +173,12 @@ func TestBackfillRunsEachReaderOnce(t *testing.T) {
 	w.backfill("raw", 0, 14, 4)
 	w.awaitRebuild(15)
 	w.expectVersions("raw=15 clean=15 weekly=2 report=1")
+	runOf := func(table, partition string) string {
+		history := w.history(table)
+		return history[slices.IndexFunc(history, func(v *v1.TableVersion) bool { return v.Partition == partition })].Run
+	}
+	w.expectUpstream(runOf("clean", day(6)), runOf("raw", day(6)))
+	w.expectUpstream(runOf("report", ""), runOf("weekly", day(0)), runOf("weekly", day(7)))
 
 	w.setRevision("raw", day(8), 1)
 	w.backfill("raw", 8, 8, 1)

@@ -156,3 +156,16 @@ func TestReaderPrefersTheNodeThatHoldsTheTable(t *testing.T) {
 		t.Errorf("the second reader ran on %s, want w1", node)
 	}
 }
+
+func TestLineageNamesTheWritersOfWhatWasRead(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	s.replace("t", "replaced\n")
+	first, second := s.replace("t", "a\n"), s.append("t", "b\n")
+	s.append("t", "c\n")
+	if _, err := s.tables().Restore(s.Context(), &v1.RestoreTableRequest{Herd: herd, Name: "t", Version: 3}); err != nil {
+		t.Fatal(err)
+	}
+	reader := s.run(pipeline{reads: []string{"t"}})
+	s.replace("t", "later\n")
+	s.expectUpstream(reader.Id, first.Id, second.Id)
+}

@@ -3,6 +3,7 @@ package tables_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -211,5 +212,21 @@ func expectError(t *testing.T, err error, want string) {
 	t.Helper()
 	if !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("error = %v, want %q", err, want)
+	}
+}
+
+// expectUpstream checks which other runs have written a table in the lineage of a run.
+func (s *site) expectUpstream(run string, want ...string) {
+	s.T.Helper()
+	graph, err := v1.NewGovernanceServiceClient(s.Operator()).Lineage(s.Context(), &v1.LineageRequest{Root: &v1.LineageRequest_Run{Run: run}, Direction: "up", Depth: 2})
+	var got []string
+	for _, n := range graph.GetNodes() {
+		if n.Run != run && n.DataDigest != "" && strings.Contains(n.Name, plan.TableScheme) {
+			got = append(got, n.Run)
+		}
+	}
+	slices.Sort(got)
+	if slices.Sort(want); err != nil || !slices.Equal(got, want) {
+		s.T.Errorf("the lineage has the writers %v, want %v; error: %v", got, want, err)
 	}
 }

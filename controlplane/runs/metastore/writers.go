@@ -1,0 +1,51 @@
+package metastore
+
+import (
+	"slices"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+)
+
+// Writers returns the runs whose rows a source of a run reads: at most limit of them, the latest versions or partitions first. An
+// append whose version has expired is left out.
+func Writers(r barn.Reader, run *model.Spec, read model.TableRead, limit int) (runs []string, _ error) {
+	t, err := Read(r, Name{run.Herd, read.Table})
+	if err != nil {
+		return nil, err
+	}
+	if t.Layout == nil {
+		return t.writersOfVersion(r, read.Version, limit)
+	}
+	within, err := IntervalOf(read, run.Params)
+	if err != nil {
+		return nil, err
+	}
+	err = t.eachPartition(r, within, func(p Partition) bool {
+		if c := p.contentAt(read.Version); !c.IsAbsent {
+			runs = append(runs, c.Run)
+		}
+		return true
+	})
+	slices.Reverse(runs)
+	return runs[:min(len(runs), limit)], err
+}
+
+// writersOfVersion follows the operations, because a compaction removes the parent of a version.
+func (t *Table) writersOfVersion(r barn.Reader, number, limit int) (runs []string, _ error) {
+	for len(runs) < limit {
+		v, exists, err := versions.Get(r, t.versionKey(number))
+		if err != nil || !exists {
+			return runs, err
+		}
+		switch v.Operation {
+		case OpRestore:
+			number = v.Restored
+		case OpAppend:
+			runs, number = append(runs, v.Run), number-1
+		default:
+			return append(runs, v.Run), nil
+		}
+	}
+	return runs, nil
+}
