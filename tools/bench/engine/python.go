@@ -53,7 +53,10 @@ func measurePython(ctx context.Context, b *measure.Bench, w workload, python, fu
 		}
 	}
 	const checksum = "SELECT count(*), sum(floor(score * l_linenumber)::BIGINT), sum(l_extendedprice) FROM t"
-	if _, err := measureOnBoth(ctx, b, checksum, [2][]string{{"--table", "t=step.parquet"}, {"--table", "t=script.parquet"}}); err != nil {
+	output := func(name string) querySource {
+		return querySource{name, localQuery(ctx, b), []string{"--table", "t=" + name + ".parquet"}}
+	}
+	if _, err := measureOnBoth(b, checksum, [2]querySource{output("step"), output("script")}); err != nil {
 		return err
 	}
 	add := func(clock string, times [2][]float64) {
