@@ -94,6 +94,9 @@ func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical
 		return arithmetic(at, name, e.signed(l), e.signed(r))
 	case "/", "//":
 		l, r = asInteger(l), asInteger(r)
+		if e.Postgres && (l.Type.IsNumber() || r.Type.IsNumber()) {
+			l, r = adapt(l, r), adapt(r, l)
+		}
 		session, ok := e.catalog.(Session)
 		if areIntegers(l, r) && (name == "//" || ok && session.DividesIntegers()) {
 			return call(at, "div", e.signed(l), e.signed(r))

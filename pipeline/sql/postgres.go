@@ -123,10 +123,12 @@ func (e *exprBinder) postgresCast(n *syntax.Cast, s *logical.Expr, to types.Type
 		return withinLength(e.checkedCast(postgresText(s), to), n.Type)
 	case to.Kind == types.ListKind && len(n.Type.Of[0].Modifiers) > 0 && to.Element() == types.Text:
 		refuse(n.Type.Pos(), "cast to text[]", "a list of texts with a length")
-	case to.Bare() == types.List(types.Text) && s.Type.Kind == types.ListKind && s.Type.Contains(types.FloatKind, types.IntervalKind):
+	case to.Bare() == types.List(types.Text) && s.Type.Kind == types.ListKind && s.Type.Contains(types.FloatKind, types.IntervalKind, types.StructKind):
 		return castByKernel(s.At, postgresOutput(s), to)
 	case to == types.Int64 && isSmallInteger(s):
 		return retyped(s, to)
+	case to == types.Int64 && s.Op == logical.OpText && !n.Try: // It would become a number, which is as narrow as its value.
+		return retyped(e.checkedCast(s, to), to)
 	case s.Op == logical.OpText && to.Kind == types.TimestampKind && !hasNanoseconds.MatchString(s.Literal): // It stays visible to the optimizer.
 		return nil
 	case s.Type == types.Text && hasOwnParser, s.Type.Kind == types.FloatKind && to.Kind == types.DecimalKind:
@@ -152,13 +154,22 @@ func withinLength(s *logical.Expr, t *syntax.Type) *logical.Expr {
 	return s
 }
 
+// postgresExtract keeps the fraction of seconds and milliseconds.
 func postgresExtract(at offset, part, t *logical.Expr) *logical.Expr {
-	if part.Op == logical.OpText {
-		if unit := map[string]string{"second": "0.000001", "millisecond": "0.001"}[datePart(part)]; unit != "" {
-			return call(at, "*", scalarCall(at, "microsecond", []*logical.Expr{t}), numberLiteral(unit, at))
-		}
+	seconds := func(unit string) *logical.Expr {
+		return call(at, "*", scalarCall(at, "microsecond", []*logical.Expr{t}), numberLiteral(unit, at))
 	}
-	return asNumeric(scalarCall(at, "extract", []*logical.Expr{part, t}))
+	whole := func() *logical.Expr { return asNumeric(scalarCall(at, "extract", []*logical.Expr{part, t})) }
+	isNamed := func(pattern string) *logical.Expr { return call(at, "$matches", part, textLiteral(pattern, at)) }
+	switch {
+	case part.Op != logical.OpText:
+		return choose(isNamed(`(?i)^s(ec.*)?$`), seconds("0.000001"), choose(isNamed(`(?i)^(ms|millis)`), seconds("0.001"), whole()))
+	case datePart(part) == "second":
+		return seconds("0.000001")
+	case datePart(part) == "millisecond":
+		return seconds("0.001")
+	}
+	return whole()
 }
 
 // postgresTruncation lets a century and a millennium begin with a year that ends in 1.
