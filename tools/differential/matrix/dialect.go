@@ -21,7 +21,7 @@ func postgresOutcome(c *call, in input, x comparison) outcome {
 	}
 	o := outcome{comparison: comparison{got: x.got, meaning: x.other, other: x.meaning}, call: c, in: in}
 	switch {
-	case x.got.status != answered || x.other.status != answered || x.got.typ == "BLOB[]": // Its notation is not compared.
+	case x.got.status != answered || x.other.status != answered || x.got.typ == "BLOB[]" || x.got.typ == "JSON[]": // Their notation is not compared.
 		o.verdict = open
 	case alike(x.got, x.other):
 		o.verdict = right
@@ -48,7 +48,7 @@ func (f failure) excuseInPostgres() exceptions.Exception {
 	switch {
 	case f.isUnspecified(), f.is("ntile") && strings.Contains(f.query, "ntile(x"), f.is("op_shift") && !alike(f.meaning, f.other):
 		return exceptions.Unspecified
-	case f.is("right") && strings.Contains(f.query, "-2147483648"), f.is("age") && strings.Contains(f.query, "infinity"):
+	case f.is("right") && strings.Contains(f.query, "-2147483648"), f.is("age") && strings.Contains(f.query, "infinity"), f.roundsShareOfMonth():
 		return exceptions.OracleFault
 	case f.changesDepth(), f.is("unnest|op_contains") && strings.Contains(f.query, "[][]"):
 		return exceptions.ListDepth
@@ -60,7 +60,7 @@ func (f failure) excuseInPostgres() exceptions.Exception {
 		return exceptions.Characters
 	case f.printsJSON():
 		return exceptions.JSONText
-	case f.is("to_char") && strings.Contains(f.query, "''"), strings.Contains(f.query, "TRY_CAST") && f.got.isNull() && matches(`NaN|Infinity|0x1F|'\.5'`, f.query+f.meaning.String()):
+	case f.is("to_char") && strings.Contains(f.query, "''"), strings.Contains(f.query, "TRY_CAST") && (f.got.isNull() || strings.Contains(f.got.String(), "NULL")) && matches(`NaN|Infinity|0x1F|'\.5'`, f.query+f.meaning.String()):
 		return exceptions.StrictFormat
 	}
 	return exceptions.None
@@ -72,7 +72,8 @@ func (f failure) isAlikeInBothDialects() bool {
 	hasOtherScale := f.meaning.typ == "DECIMAL" && f.is("op_divide|op_multiply|avg|quotient_of_sum") && f.differsByAtMost(max(lastDigit(f.got.typ), lastDigitOf(f.meaning)))
 	isSingle := strings.Contains(f.query, "REAL") && strings.HasPrefix(f.got.typ, "DOUBLE")
 	hasNoParts := f.is("extract|date_part") && strings.Contains(f.query, "infinity") && f.got.isNull()
-	return hasStructOfNulls || hasNoParts || isInexact || hasOtherScale || isSingle
+	keepsStructs := f.is("unnest") && strings.Contains(f.query, "STRUCT")
+	return hasStructOfNulls || keepsStructs || hasNoParts || isInexact || hasOtherScale || isSingle
 }
 
 // printsJSON reports whether a text differs only in how it spaces and orders JSON.

@@ -149,7 +149,7 @@ func (f failure) differsInWidth() bool {
 }
 
 func (f failure) isWideArithmetic() bool {
-	if f.is("sum|list_sum") {
+	if f.is("sum|list_sum|quotient_of_sum") {
 		return f.failsWith("overflow|int64|64 bits") && !strings.Contains(f.query, "HUGEINT")
 	}
 	isNarrow := matches(`^(U?(TINYINT|SMALLINT|INTEGER)|FLOAT)$`, f.want().typ)

@@ -25,12 +25,17 @@ func (f failure) isOracleFaultOnTimes() bool {
 		return has("Europe/Oslo") && matches(`'(0001|1582)-\d\d-\d\d' AS DATE`, f.query) && f.verdict == wrongValue
 	case f.is("cast_time"): // Its TRY_CAST fails.
 		return has("TRY_CAST") && f.got.isNull() && strings.Contains(f.meaning.message, "TIME of infinite")
-	case f.is("op_multiply|op_divide") && f.got.typ == "INTERVAL" && f.differsByAtMost(0.05) && matches("month|year", f.query):
-		return true // Both round the share of a month to a millionth of a day.
+	case f.roundsShareOfMonth():
+		return true
 	case f.is("op_multiply"): // It refuses the factor, and PostgreSQL rounds it to a float.
 		return has("'9007199254740993'") && f.got.typ == "INTERVAL" && f.meaning.status == rejected && f.verdict == wrongValue
 	case f.is("date_?sub"): // With a zone, DuckDB counts milliseconds, and does not end a month on its last day.
 		return (has(".999999") || has("'month'") && has("-31") && has("-02-29")) && has("WITH TIME ZONE") && f.differsByAtMost(1)
 	}
 	return false
+}
+
+// roundsShareOfMonth reports whether the databases have rounded the days in a fraction of a month to six places.
+func (f failure) roundsShareOfMonth() bool {
+	return f.is("op_multiply|op_divide") && f.got.typ == "INTERVAL" && f.differsByAtMost(0.05) && matches("month|year", f.query)
 }
