@@ -80,22 +80,29 @@ func parseTableBy(column *regexp.Regexp, names, ruler int) parser {
 			return parseLines(text)
 		}
 		spans := column.FindAllStringIndex(all[ruler], -1)
-		cut := func(line string, i int) string {
-			if i == len(spans)-1 {
-				return line[min(len(line), spans[i][0]):]
-			}
-			return line[min(len(line), spans[i][0]):min(len(line), spans[i][1])]
-		}
+		heading := cutCells(all[names], spans)
 		rows = parseLines(strings.Join(all[:names], "\n"))
 		for _, line := range all[names:] {
 			r := row{lineKey(line), map[string]string{}}
-			for i := range spans {
-				r.fields[strings.TrimSpace(cut(all[names], i))] += cut(line, i)
+			for i, cell := range cutCells(line, spans) {
+				r.fields[strings.TrimSpace(heading[i])] += cell
 			}
 			rows = append(rows, r)
 		}
 		return rows
 	}
+}
+
+// cutCells divides a line into cells as wide as the spans. A word that is too wide for its cell moves the later ones.
+func cutCells(line string, spans [][]int) (cells []string) {
+	for _, span := range spans[:max(len(spans)-1, 0)] {
+		end := min(len(line), span[1]-span[0])
+		for end < len(line) && line[end-1] != ' ' && line[end] != ' ' {
+			end++
+		}
+		cells, line = append(cells, line[:end]), line[end:]
+	}
+	return append(cells, line)
 }
 
 // parseRecords parses the output of scontrol show. A value includes the white space after it, and one field lists the
