@@ -190,7 +190,7 @@ var behaviours = []Behaviour{
 		all(with("dependency Dependency"), with("hold held"), anyOf(all(reasons, slurmSays(`.*JobHeldAdmin.*`)), all(of("scontrol release"), refused(`Access/permission denied`)))),
 		all(of("step"), with(stuckStep), runinkSays("0|4"), refused(`Unable to create step.*Requested nodes are busy`)),
 		all(in(`time\.start`), slurmSays(`4294967294`)),
-		all(anyOf(paths, in(`std(in|out|err)_expanded`)), anyOf(all(ofArray, slurmSays(`.*4294967294.*`)), slurmSays(`.*\(null\)[/.].*`))),
+		all(anyOf(paths, in(`std(in|out|err)_expanded`)), anyOf(all(ofArray, slurmSays(`.*4294967294.*`)), slurmSays(`.*\(null\).*/.*|.*/.*\(null\).*`))),
 		all(of("squeue --steps"), in(`StartTime %S`), not(isValue)),
 	)},
 }
