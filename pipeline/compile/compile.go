@@ -98,7 +98,19 @@ func compile(ctx context.Context, path string, forCluster bool) (*Result, error)
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	info, err := os.Stat(abs)
+	src, err := ReadSource(path)
+	if err != nil {
+		return nil, err
+	}
+	return compileSource(ctx, filepath.Dir(abs), filepath.Base(abs), src, options{forCluster: forCluster})
+}
+
+// ReadSource reads a .dsl file.
+//
+// Errors: NotFound; Invalid if it is a directory or too large.
+func ReadSource(path string) ([]byte, error) {
+	const op = "compile"
+	info, err := os.Stat(path)
 	switch {
 	case os.IsNotExist(err):
 		return nil, errs.E(errs.NotFound, op, "file %s not found", path).WithHint("specify the path of a .dsl file")
@@ -109,17 +121,19 @@ func compile(ctx context.Context, path string, forCluster bool) (*Result, error)
 	case info.Size() > MaxSource:
 		return nil, errs.E(errs.Invalid, op, "%s is %d bytes, which exceeds the limit of %d", path, info.Size(), MaxSource).WithHint("specify the path of a .dsl file")
 	}
-	src, err := os.ReadFile(abs)
-	if err != nil {
-		return nil, errs.Wrap(op, err)
-	}
-	return compileSource(ctx, filepath.Dir(abs), filepath.Base(abs), src, options{forCluster: forCluster})
+	src, err := os.ReadFile(path)
+	return src, errs.Wrap(op, err)
 }
 
 // Source compiles src as if it were stored in dir/name, and ignores the contents of that file on disk. Editors use
 // it for unsaved buffers.
 func Source(ctx context.Context, dir, name string, src []byte) (*Result, error) {
 	return compileSource(ctx, dir, name, src, options{})
+}
+
+// SourceForCluster is to Source what CompileForCluster is to Compile.
+func SourceForCluster(ctx context.Context, dir, name string, src []byte) (*Result, error) {
+	return compileSource(ctx, dir, name, src, options{forCluster: true})
 }
 
 // Draft describes files that are being edited.
@@ -170,7 +184,8 @@ type options struct {
 	managedTables *tableCache
 	sourceTypes   sourceTypes
 	connectors    connect.FactCache
-	query         *Query // set if the pipeline was generated for it
+	query         *Query  // set if the pipeline was generated for it
+	member        *Member // set if the file belongs to a project
 
 	// MaxPlanVersion is the newest plan version that the cluster runs, or 0 for no limit.
 	MaxPlanVersion int
@@ -194,9 +209,14 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		d.inlineBuffers(r)
 		r.Graphs = map[*lang.Scenario]*graph.Graph{}
 	}
+	vars := o.member.variables()
+	vars.expandFile(r.File)
 	loader := gotypes.NewLoader(ctx, dir, hasGoSteps(r.File), r.Diags)
 	var scenarios []*scenario
 	for i, sc := range r.File.Scenarios {
+		if o.member.skips(i) {
+			continue
+		}
 		if len(sc.Blocks) == 0 {
 			d := r.Diags.Add(lang.CodeBlock, headerPos(r.File, sc), 1, "pipeline has no blocks")
 			d.WithHint("start the pipeline with a @source")
@@ -207,6 +227,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			r.Graphs[sc] = s.Graph
 		}
 		s.options = o
+		s.vars = vars
 		s.PlanLimit = o.MaxPlanVersion
 		s.ChangesAsRows = slices.Contains(o.changesAsRows, i)
 		errorsBefore, _ := r.Diags.Errors()
@@ -246,7 +267,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			r.Plans, r.Examples = nil, nil
 			return r, used, nil
 		}
-		p.CodeDigest = codeDigest(name, src, loader, s.queryFiles, s.stepFiles)
+		p.CodeDigest = s.codeDigest(src)
 		if err := errors.Join(placement.PruneEdgeColumns(p, s.Language), p.Validate()); err != nil {
 			return nil, used, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a compiler bug; please report it and include the .dsl file")
@@ -272,11 +293,12 @@ func headerPos(f *lang.File, sc *lang.Scenario) plan.Pos {
 	return plan.Pos{File: f.Name, Line: 1, Col: 1}
 }
 
-// codeDigest returns a digest of the names and contents of the .dsl file, and of the files that its steps use.
-func codeDigest(name string, src []byte, loader *gotypes.Loader, queries, stepFiles map[string][]byte) string {
-	files := loader.Sources()
-	maps.Copy(files, queries)
-	maps.Copy(files, stepFiles)
-	files[name] = src
+// codeDigest returns a digest of the names and contents of the .dsl file, and of the files and variables that it uses.
+func (s *scenario) codeDigest(src []byte) string {
+	files := s.loader.Sources()
+	maps.Copy(files, s.queryFiles)
+	maps.Copy(files, s.stepFiles)
+	s.vars.addTo(files)
+	files[s.file.Name] = src
 	return "sha256:" + gomod.Digest(files)
 }

@@ -20,6 +20,12 @@ import (
 func compileSource(ctx context.Context, dir, name string, src []byte, o options) (*Result, error) {
 	o.listings, o.connectors, o.sourceTypes = listings{}, connect.FactCache{}, sourceTypes{}
 	o.managedTables = newTableCache(ctx, dir)
+	if o.query == nil {
+		var err error
+		if o.member, err = findMember(ctx, dir); err != nil {
+			return nil, err
+		}
+	}
 	withBestTypes := func(o options) (*Result, error) {
 		return chooseAlternatives(src, func(alternatives map[graph.Ref]bool) (*Result, assumptions, error) {
 			o.alternatives = alternatives

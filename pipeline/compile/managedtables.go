@@ -83,6 +83,9 @@ func (s *scenario) checkManagedTables() {
 // managedTableSchema returns the columns of a source without a contract.
 func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint string, args ...any) *graph.Schema) *graph.Schema {
 	info, err := s.managedTables.find(s.herd, b.ManagedTable(), b.TableVersion)
+	if s.reportFailedWriter(err, b.ManagedTable(), b.Pos, b.Width()) {
+		return nil
+	}
 	if err != nil {
 		s.unavailable = true
 		hint := cmp.Or(errs.HintOf(err), "try again")
@@ -133,6 +136,8 @@ func (x *expansion) managedTableNamed(text string, at int) (uri string, _ error)
 	switch _, err := x.s.managedTables.find(x.s.herd, name, 0); {
 	case errors.Is(err, errs.NotFound):
 		return "", nil
+	case x.s.reportFailedWriter(err, name, x.pos(at), len(text)):
+		return "", errReported
 	case err != nil:
 		x.s.unavailable = true
 		x.s.Diags.Add(lang.CodeSQL, x.pos(at), len(text), "cannot look up table %s: %v", name, err).WithHint("%s", cmp.Or(errs.HintOf(err), "try again"))

@@ -1,6 +1,7 @@
 package compile
 
 import (
+	"cmp"
 	"path/filepath"
 	"strings"
 
@@ -8,27 +9,43 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
+// maxStatedName limits a @name, which may repeat the name that a project has given to a pipeline.
+const maxStatedName = 200
+
 // parseName determines the pipeline's name. @name above Scenario: is the whole name. Above Feature:, it replaces the
-// file name, to which each of several scenarios adds its title.
+// project and the path, to which each of several scenarios adds its title.
 func (s *scenario) parseName() {
+	prefix := s.member.namePrefix(s.dir)
 	name := strings.TrimSuffix(s.file.Name, filepath.Ext(s.file.Name))
 	if v := s.statedName(s.file.Feature.Defaults); v != nil {
-		name, s.nameAt = v.Text, v
+		last := strings.LastIndexByte(v.Text, '.') + 1
+		prefix, name = v.Text[:last], v.Text[last:]
+		s.nameAt = v
 	}
 	if len(s.file.Scenarios) > 1 {
 		name += " " + s.ast.Title()
 	}
+	s.name = prefix + graph.Slug(name)
 	if v := s.statedName(s.ast.Defaults); v != nil {
-		name, s.nameAt = v.Text, v
+		s.name, s.nameAt = v.Text, v
 	}
-	s.name = graph.Slug(name)
 }
 
 // statedName returns the value of a section's @name, or nil.
 func (s *scenario) statedName(section []*lang.Annotation) *lang.Value {
 	v := s.singleValue(section, "name")
-	if v != nil && graph.Slug(v.Text) != v.Text {
-		s.badValue(*v, "invalid pipeline name %q", v.Text).WithHint("use at most 40 lower-case letters, digits and hyphens, as in %q", graph.Slug(v.Text))
+	if v == nil {
+		return nil
+	}
+	parts := strings.FieldsFunc(v.Text, func(r rune) bool { return r == '.' || r == '/' })
+	for i := range parts {
+		parts[i] = graph.Slug(parts[i])
+	}
+	switch valid := cmp.Or(strings.Join(parts, "."), graph.Slug("")); {
+	case len(v.Text) > maxStatedName:
+		s.badValue(*v, "the pipeline name has %d characters", len(v.Text)).WithHint("use at most %d", maxStatedName)
+	case valid != v.Text:
+		s.badValue(*v, "invalid pipeline name %q", v.Text).WithHint("use at most 40 lower-case letters, digits and hyphens, as in %q", valid)
 	}
 	return v
 }

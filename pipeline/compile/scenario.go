@@ -41,6 +41,7 @@ type scenario struct {
 	ast    *lang.Scenario
 	loader *gotypes.Loader
 	linter *lint.Linter
+	vars   variables
 	// sinkChecks run once all columns are known.
 	sinkChecks []func()
 	options
@@ -91,6 +92,7 @@ func (s *scenario) resolve() {
 	s.parseDialect()
 	s.parseName()
 	s.parseSectionAnnotations()
+	s.applyTarget()
 	s.parseCheckpoint()
 	s.collectBlocks()
 	s.checkBlockHerds()

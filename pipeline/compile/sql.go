@@ -170,6 +170,7 @@ func (x *expansion) load() bool {
 	}
 	s.queryFiles[x.start.File] = []byte(x.text)
 	s.Diags.AddSource(x.start.File, []byte(x.text))
+	x.text = s.vars.expand(x.text)
 	return true
 }
 

@@ -22,6 +22,9 @@ func WithTableCatalog(ctx context.Context, choose func(local TableCatalog) Table
 	return context.WithValue(ctx, tableCatalogKey{}, choose)
 }
 
+// LocalTables returns the tables of the local runs in dir.
+func LocalTables(dir string) TableCatalog { return localCatalog{tabledir.In(dir)} }
+
 type localCatalog struct{ dir tabledir.Dir }
 
 func (c localCatalog) Names(context.Context, string) ([]string, error) { return c.dir.Names() }
@@ -51,7 +54,7 @@ type foundTable struct {
 }
 
 func newTableCache(ctx context.Context, dir string) *tableCache {
-	var catalog TableCatalog = localCatalog{tabledir.In(dir)}
+	catalog := LocalTables(dir)
 	if choose, ok := ctx.Value(tableCatalogKey{}).(func(TableCatalog) TableCatalog); ok {
 		catalog = choose(catalog)
 	}

@@ -52,7 +52,7 @@ func Find(dsl string, plans []*plan.Plan) ([][]Case, error) {
 	}
 	var names []string
 	for _, p := range plans {
-		names = append(names, p.Name)
+		names = append(names, p.Name[strings.LastIndexByte(p.Name, '.')+1:]) // The directory stands for the project and the path.
 	}
 	dirs, err := entries(CasesDir(dsl))
 	for _, dir := range dirs {

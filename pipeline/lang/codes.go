@@ -38,6 +38,10 @@ const (
 	CodePII       Code = "E218" // personal data that would leak or cannot be masked
 	CodeStreaming Code = "E219" // operation that is not supported on an unbounded stream
 	CodeSQL       Code = "E220" // invalid or unsupported SQL
+	CodeProject   Code = "E221" // invalid runink.yaml, or pipelines of a project that contradict each other
+
+	CodeWriterFailed Code = "E222" // table whose writer in the project has errors
+	CodeUse          Code = "E223" // invalid @use
 
 	CodeGo       Code = "E301" // Go package that does not build
 	CodeGoModule Code = "E302" // missing Go module or Go toolchain

@@ -53,10 +53,10 @@ type note struct {
 }
 
 func (n note) render(dir string) string {
-	args := slices.Clone(n.args)
+	args := n.in(dir).args
 	for i, a := range args {
 		if p, ok := a.(plan.Pos); ok {
-			args[i] = FormatPos(prefixDir(dir, p))
+			args[i] = FormatPos(p)
 		}
 	}
 	return fmt.Sprintf(n.format, args...)

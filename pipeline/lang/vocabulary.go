@@ -239,7 +239,7 @@ var vocabulary = map[string]*annotationSpec{
 	},
 	"name": {
 		doc:              "The [name](../pipelines/language.md#pipeline-names) under which the pipeline's read positions, checkpoints, row counts and schedule are stored",
-		allowedInSection: true, implemented: true, positional: []Key{{"name", "At most 40 lower-case letters, digits and hyphens. Defaults to the file name"}},
+		allowedInSection: true, implemented: true, positional: []Key{{"name", "At most 40 lower-case letters, digits and hyphens, or several such parts with dots between them. Defaults to the file name, or in a [project](../pipelines/projects.md#names) to the project and the path"}},
 	},
 	"token": {
 		doc:            "Allows a Go step to prove its identity to another system with `ctx.Token` ([go-steps.md](../pipelines/go-steps.md#tokens))",

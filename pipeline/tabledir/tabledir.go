@@ -20,13 +20,14 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/lang/projectroot"
 )
 
 // Dir is a directory of tables. It need not exist.
 type Dir string
 
-// In returns the tables of the pipelines and queries in dir.
-func In(dir string) Dir { return Dir(filepath.Join(dir, relativePath)) }
+// In returns the tables of the pipelines and queries in dir. All directories of a project share theirs.
+func In(dir string) Dir { return Dir(filepath.Join(cmp.Or(projectroot.Find(dir), dir), relativePath)) }
 
 const (
 	relativePath    = ".runink/tables"
