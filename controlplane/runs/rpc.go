@@ -35,10 +35,11 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	return m.submit(ctx, principal, req, submitOptions{})
 }
 
-// CheckScheduled is a dry run of Submit for a schedule. The tables that the pipeline reads need not exist yet.
-func (m *Manager) CheckScheduled(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
+// CheckScheduled is a dry run of Submit for a schedule. The tables that the pipeline reads need not exist yet. Those
+// in the sorted list rewritten may also have other columns, because their writers have yet to run.
+func (m *Manager) CheckScheduled(ctx context.Context, principal string, req *apiv1.SubmitRunRequest, rewritten ...string) (*apiv1.Run, error) {
 	req.DryRun = true
-	return m.submit(ctx, principal, req, submitOptions{mayLackTables: true})
+	return m.submit(ctx, principal, req, submitOptions{mayLackTables: true, rewritten: rewritten})
 }
 
 // submitOptions holds the options that only the control plane's own submissions can set.
@@ -46,7 +47,9 @@ type submitOptions struct {
 	copies      map[string]int32 // passed to plan.Plan.Scaled
 	releaseOnly bool             // see checkpoint.Start
 
-	mayLackTables bool // see CheckScheduled
+	// See CheckScheduled.
+	mayLackTables bool
+	rewritten     []string
 }
 
 // submit implements Submit and accepts internal options.
@@ -86,6 +89,10 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	if err != nil {
 		return nil, err
 	}
+	spec.TableReads = slices.DeleteFunc(spec.TableReads, func(read model.TableRead) bool {
+		_, isRewritten := slices.BinarySearch(opts.rewritten, read.Table)
+		return isRewritten
+	})
 	markWarnings, markErr := admission.CheckMarks(spec, p.built, p.marked, effective == p.marked)
 	stateWarnings, stateErr := lifecycle.AdmitIdentity(v, spec, p.built)
 	warnings, changeErr := lifecycle.AdmitChange(v, spec)

@@ -84,6 +84,7 @@ const (
 	Partitions      Feature = 5 // a schedule keeps a record of each partition, and runs backfills
 	PlanVersion5    Feature = 5 // every control node can read such a plan
 	Pools           Feature = 5 // a slice can have several workers on a node, and costly steps get workers
+	Projects        Feature = 5 // one entry replaces all schedules of a project
 	PromptDeletion  Feature = 5 // while disks are low on space, the blobs of deleted runs have no grace period
 	Recovery        Feature = 5 // one replica can continue alone, and nodes reject the control nodes that it gave up
 	ReplacedSinks   Feature = 5 // --reread replaces the rows of keyed sinks

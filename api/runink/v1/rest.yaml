@@ -202,6 +202,14 @@ http:
       body: "*"
     - selector: runink.v1.ScheduleService.ListPartitions
       get: /v1/herds/{herd}/schedules/{name}/partitions
+    - selector: runink.v1.ScheduleService.GetProject
+      get: /v1/herds/{herd}/projects/{name}
+    - selector: runink.v1.ScheduleService.PlanProject
+      post: /v1/herds/{herd}/projects/{name}/plan
+      body: "*"
+    - selector: runink.v1.ScheduleService.ApplyProject
+      post: /v1/herds/{herd}/projects/{name}/apply
+      body: "*"
 
     - selector: runink.v1.ArtifactService.Stat
       get: /v1/blobs/{digest}/stat

@@ -24,31 +24,35 @@ const (
 )
 
 type Schedule struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                                                                                // herd in which runs are submitted
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                                                                // pipeline name
-	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`                                                                              // principal on whose behalf runs are submitted
-	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                                                                              // active, paused, or stopped if the owner may no longer run pipelines in the herd
-	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`                                                                            // why the schedule stopped, why its last scheduled time produced no run, or why a change of its tables waits
-	Times         string                 `protobuf:"bytes,6,opt,name=times,proto3" json:"times,omitempty"`                                                                              // cron expression from the pipeline's @schedule; empty if only tables start runs
-	Zone          string                 `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`                                                                                // time zone of the expression; empty means UTC
-	Missed        string                 `protobuf:"bytes,8,opt,name=missed,proto3" json:"missed,omitempty"`                                                                            // policy for times missed while the cluster was down: run or skip
-	Overlap       string                 `protobuf:"bytes,9,opt,name=overlap,proto3" json:"overlap,omitempty"`                                                                          // policy for a time at which the previous run has not finished: wait, skip or allow
-	BundleDigest  string                 `protobuf:"bytes,10,opt,name=bundle_digest,json=bundleDigest,proto3" json:"bundle_digest,omitempty"`                                           // digest of the pipeline's bundle
-	Params        map[string]string      `protobuf:"bytes,11,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the pipeline's parameters
-	Inputs        []*RunInput            `protobuf:"bytes,12,rep,name=inputs,proto3" json:"inputs,omitempty"`                                                                           // files for the pipeline's sources; the same for every run
-	Added         *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=added,proto3" json:"added,omitempty"`                                                                             // when the schedule was added or replaced
-	Next          *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=next,proto3" json:"next,omitempty"`                                                                               // next scheduled time; set only while the schedule is active
-	Waiting       *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=waiting,proto3" json:"waiting,omitempty"`                                                                         // scheduled time whose run is waiting for the previous run to finish
-	Last          *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=last,proto3" json:"last,omitempty"`                                                                               // scheduled time of the last run
-	LastRun       string                 `protobuf:"bytes,17,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`                                                          // ID of the last run
-	LastState     string                 `protobuf:"bytes,18,opt,name=last_state,json=lastState,proto3" json:"last_state,omitempty"`                                                    // state of the last run, as in Run; empty if that run was deleted
-	Warnings      []string               `protobuf:"bytes,19,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                       // what the runs will break, according to the catalog; set only in the response to Put
-	Terms         *RunTerms              `protobuf:"bytes,20,opt,name=terms,proto3" json:"terms,omitempty"`                                                                             // queue settings for the runs
-	On            []string               `protobuf:"bytes,21,rep,name=on,proto3" json:"on,omitempty"`                                                                                   // the tables whose changes start a run
-	PartitionBy   string                 `protobuf:"bytes,22,opt,name=partition_by,json=partitionBy,proto3" json:"partition_by,omitempty"`                                              // hour, day, week or month; empty if the pipeline has no @partitioned
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Herd                string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                                                                                // herd in which runs are submitted
+	Name                string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                                                                // pipeline name
+	Owner               string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`                                                                              // principal on whose behalf runs are submitted
+	State               string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`                                                                              // active, paused, or stopped if the owner may no longer run pipelines in the herd
+	Reason              string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`                                                                            // why the schedule stopped, why its last scheduled time produced no run, or why a change of its tables waits
+	Times               string                 `protobuf:"bytes,6,opt,name=times,proto3" json:"times,omitempty"`                                                                              // cron expression from the pipeline's @schedule; empty if only tables start runs
+	Zone                string                 `protobuf:"bytes,7,opt,name=zone,proto3" json:"zone,omitempty"`                                                                                // time zone of the expression; empty means UTC
+	Missed              string                 `protobuf:"bytes,8,opt,name=missed,proto3" json:"missed,omitempty"`                                                                            // policy for times missed while the cluster was down: run or skip
+	Overlap             string                 `protobuf:"bytes,9,opt,name=overlap,proto3" json:"overlap,omitempty"`                                                                          // policy for a time at which the previous run has not finished: wait, skip or allow
+	BundleDigest        string                 `protobuf:"bytes,10,opt,name=bundle_digest,json=bundleDigest,proto3" json:"bundle_digest,omitempty"`                                           // digest of the pipeline's bundle
+	Params              map[string]string      `protobuf:"bytes,11,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the pipeline's parameters
+	Inputs              []*RunInput            `protobuf:"bytes,12,rep,name=inputs,proto3" json:"inputs,omitempty"`                                                                           // files for the pipeline's sources; the same for every run
+	Added               *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=added,proto3" json:"added,omitempty"`                                                                             // when the schedule was added or replaced
+	Next                *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=next,proto3" json:"next,omitempty"`                                                                               // next scheduled time; set only while the schedule is active
+	Waiting             *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=waiting,proto3" json:"waiting,omitempty"`                                                                         // scheduled time whose run is waiting for the previous run to finish
+	Last                *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=last,proto3" json:"last,omitempty"`                                                                               // scheduled time of the last run
+	LastRun             string                 `protobuf:"bytes,17,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`                                                          // ID of the last run
+	LastState           string                 `protobuf:"bytes,18,opt,name=last_state,json=lastState,proto3" json:"last_state,omitempty"`                                                    // state of the last run, as in Run; empty if that run was deleted
+	Warnings            []string               `protobuf:"bytes,19,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                       // what the runs will break, according to the catalog; set only in the response to Put
+	Terms               *RunTerms              `protobuf:"bytes,20,opt,name=terms,proto3" json:"terms,omitempty"`                                                                             // queue settings for the runs
+	On                  []string               `protobuf:"bytes,21,rep,name=on,proto3" json:"on,omitempty"`                                                                                   // the tables whose changes start a run
+	PartitionBy         string                 `protobuf:"bytes,22,opt,name=partition_by,json=partitionBy,proto3" json:"partition_by,omitempty"`                                              // hour, day, week or month; empty if the pipeline has no @partitioned
+	PartitionZone       string                 `protobuf:"bytes,23,opt,name=partition_zone,json=partitionZone,proto3" json:"partition_zone,omitempty"`                                        // time zone of the partitions; empty means UTC
+	PartitionsSucceeded int32                  `protobuf:"varint,24,opt,name=partitions_succeeded,json=partitionsSucceeded,proto3" json:"partitions_succeeded,omitempty"`                     // number of partitions whose last run has succeeded
+	LatestPartition     string                 `protobuf:"bytes,25,opt,name=latest_partition,json=latestPartition,proto3" json:"latest_partition,omitempty"`                                  // name of the latest of them
+	Project             string                 `protobuf:"bytes,26,opt,name=project,proto3" json:"project,omitempty"`                                                                         // the project that the pipeline belongs to; empty if it was added alone
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Schedule) Reset() {
@@ -231,6 +235,34 @@ func (x *Schedule) GetOn() []string {
 func (x *Schedule) GetPartitionBy() string {
 	if x != nil {
 		return x.PartitionBy
+	}
+	return ""
+}
+
+func (x *Schedule) GetPartitionZone() string {
+	if x != nil {
+		return x.PartitionZone
+	}
+	return ""
+}
+
+func (x *Schedule) GetPartitionsSucceeded() int32 {
+	if x != nil {
+		return x.PartitionsSucceeded
+	}
+	return 0
+}
+
+func (x *Schedule) GetLatestPartition() string {
+	if x != nil {
+		return x.LatestPartition
+	}
+	return ""
+}
+
+func (x *Schedule) GetProject() string {
+	if x != nil {
+		return x.Project
 	}
 	return ""
 }
@@ -1054,11 +1086,693 @@ func (x *SchedulePartition) GetOutdated() bool {
 	return false
 }
 
+type Project struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                            // herd that the project was applied to
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                            // from runink.yaml
+	Revision      int64                  `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`                   // counts the applies that have changed something
+	Commit        string                 `protobuf:"bytes,4,opt,name=commit,proto3" json:"commit,omitempty"`                        // the git commit of the last of them
+	AppliedBy     string                 `protobuf:"bytes,5,opt,name=applied_by,json=appliedBy,proto3" json:"applied_by,omitempty"` // its principal
+	Applied       *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=applied,proto3" json:"applied,omitempty"`                      // its time
+	Warnings      []string               `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`                    // set only in the response to ApplyProject
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Project) Reset() {
+	*x = Project{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Project) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Project) ProtoMessage() {}
+
+func (x *Project) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Project.ProtoReflect.Descriptor instead.
+func (*Project) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Project) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *Project) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Project) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Project) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *Project) GetAppliedBy() string {
+	if x != nil {
+		return x.AppliedBy
+	}
+	return ""
+}
+
+func (x *Project) GetApplied() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Applied
+	}
+	return nil
+}
+
+func (x *Project) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+type GetProjectRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"` // herd that owns the project
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // project name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetProjectRequest) Reset() {
+	*x = GetProjectRequest{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetProjectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetProjectRequest) ProtoMessage() {}
+
+func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
+func (*GetProjectRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *GetProjectRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *GetProjectRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ProjectSettings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Account       string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"` // as in PutScheduleRequest
+	Paused        bool                   `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"`  // new schedules start paused; a change of this field pauses or resumes all of them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectSettings) Reset() {
+	*x = ProjectSettings{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectSettings) ProtoMessage() {}
+
+func (x *ProjectSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectSettings.ProtoReflect.Descriptor instead.
+func (*ProjectSettings) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ProjectSettings) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
+func (x *ProjectSettings) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type ProjectPipeline struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // pipeline name
+	// The digest of the pipeline's bundle. For PlanProject, it is empty if the pipeline does not compile.
+	BundleDigest  string          `protobuf:"bytes,2,opt,name=bundle_digest,json=bundleDigest,proto3" json:"bundle_digest,omitempty"`
+	Inputs        []*RunInput     `protobuf:"bytes,3,rep,name=inputs,proto3" json:"inputs,omitempty"`                         // as in PutScheduleRequest
+	Writes        []*ProjectTable `protobuf:"bytes,4,rep,name=writes,proto3" json:"writes,omitempty"`                         // the tables that the pipeline writes; ApplyProject takes them from the bundle instead
+	HasErrors     bool            `protobuf:"varint,5,opt,name=has_errors,json=hasErrors,proto3" json:"has_errors,omitempty"` // for PlanProject: the pipeline has errors of its own, and not only an input whose writer has some
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectPipeline) Reset() {
+	*x = ProjectPipeline{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectPipeline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectPipeline) ProtoMessage() {}
+
+func (x *ProjectPipeline) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectPipeline.ProtoReflect.Descriptor instead.
+func (*ProjectPipeline) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ProjectPipeline) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProjectPipeline) GetBundleDigest() string {
+	if x != nil {
+		return x.BundleDigest
+	}
+	return ""
+}
+
+func (x *ProjectPipeline) GetInputs() []*RunInput {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *ProjectPipeline) GetWrites() []*ProjectTable {
+	if x != nil {
+		return x.Writes
+	}
+	return nil
+}
+
+func (x *ProjectPipeline) GetHasErrors() bool {
+	if x != nil {
+		return x.HasErrors
+	}
+	return false
+}
+
+type ProjectTable struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                                 // TABLE or SCHEMA.TABLE
+	Columns       map[string]string      `protobuf:"bytes,2,rep,name=columns,proto3" json:"columns,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the type of each column, as in TableColumn
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectTable) Reset() {
+	*x = ProjectTable{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectTable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectTable) ProtoMessage() {}
+
+func (x *ProjectTable) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectTable.ProtoReflect.Descriptor instead.
+func (*ProjectTable) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ProjectTable) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProjectTable) GetColumns() map[string]string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+type PlanProjectRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`           // herd that owns the project
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`           // project name
+	Settings      *ProjectSettings       `protobuf:"bytes,3,opt,name=settings,proto3" json:"settings,omitempty"`   // from the target
+	Pipelines     []*ProjectPipeline     `protobuf:"bytes,4,rep,name=pipelines,proto3" json:"pipelines,omitempty"` // all pipelines of the project
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanProjectRequest) Reset() {
+	*x = PlanProjectRequest{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanProjectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanProjectRequest) ProtoMessage() {}
+
+func (x *PlanProjectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanProjectRequest.ProtoReflect.Descriptor instead.
+func (*PlanProjectRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PlanProjectRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *PlanProjectRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PlanProjectRequest) GetSettings() *ProjectSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *PlanProjectRequest) GetPipelines() []*ProjectPipeline {
+	if x != nil {
+		return x.Pipelines
+	}
+	return nil
+}
+
+type ProjectPlan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      int64                  `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // the revision that the changes are relative to
+	Changes       []*ProjectChange       `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`    // sorted by pipeline; omits the pipelines that stay as they are
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectPlan) Reset() {
+	*x = ProjectPlan{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectPlan) ProtoMessage() {}
+
+func (x *ProjectPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectPlan.ProtoReflect.Descriptor instead.
+func (*ProjectPlan) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ProjectPlan) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *ProjectPlan) GetChanges() []*ProjectChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+type ProjectChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pipeline      string                 `protobuf:"bytes,1,opt,name=pipeline,proto3" json:"pipeline,omitempty"`  // pipeline name
+	Action        string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`      // add, update or remove
+	Details       []string               `protobuf:"bytes,3,rep,name=details,proto3" json:"details,omitempty"`    // such as "removes column tip of table trips"
+	Breaking      bool                   `protobuf:"varint,4,opt,name=breaking,proto3" json:"breaking,omitempty"` // ApplyProject needs allow_breaking
+	Breaks        []*BrokenPipeline      `protobuf:"bytes,5,rep,name=breaks,proto3" json:"breaks,omitempty"`      // the pipelines downstream that are not adapted to the change
+	Conflict      string                 `protobuf:"bytes,6,opt,name=conflict,proto3" json:"conflict,omitempty"`  // if set, why ApplyProject refuses the change in any case
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectChange) Reset() {
+	*x = ProjectChange{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectChange) ProtoMessage() {}
+
+func (x *ProjectChange) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectChange.ProtoReflect.Descriptor instead.
+func (*ProjectChange) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ProjectChange) GetPipeline() string {
+	if x != nil {
+		return x.Pipeline
+	}
+	return ""
+}
+
+func (x *ProjectChange) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *ProjectChange) GetDetails() []string {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+func (x *ProjectChange) GetBreaking() bool {
+	if x != nil {
+		return x.Breaking
+	}
+	return false
+}
+
+func (x *ProjectChange) GetBreaks() []*BrokenPipeline {
+	if x != nil {
+		return x.Breaks
+	}
+	return nil
+}
+
+func (x *ProjectChange) GetConflict() string {
+	if x != nil {
+		return x.Conflict
+	}
+	return ""
+}
+
+type BrokenPipeline struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`       // pipeline name
+	Columns       []string               `protobuf:"bytes,2,rep,name=columns,proto3" json:"columns,omitempty"` // its output columns that derive from a removed or changed column, as TABLE.COLUMN or SINK.COLUMN
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BrokenPipeline) Reset() {
+	*x = BrokenPipeline{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BrokenPipeline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BrokenPipeline) ProtoMessage() {}
+
+func (x *BrokenPipeline) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BrokenPipeline.ProtoReflect.Descriptor instead.
+func (*BrokenPipeline) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *BrokenPipeline) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BrokenPipeline) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+type ApplyProjectRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string             `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd          string             `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`                                         // herd in which runs will be submitted
+	Name          string             `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`                                         // project name
+	Settings      *ProjectSettings   `protobuf:"bytes,4,opt,name=settings,proto3" json:"settings,omitempty"`                                 // from the target
+	Pipelines     []*ProjectPipeline `protobuf:"bytes,5,rep,name=pipelines,proto3" json:"pipelines,omitempty"`                               // all pipelines of the project; its other schedules are removed
+	Revision      int64              `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`                                // the request is refused unless the project is at this revision
+	Commit        string             `protobuf:"bytes,7,opt,name=commit,proto3" json:"commit,omitempty"`                                     // the git commit to record; optional
+	AllowBreaking bool               `protobuf:"varint,8,opt,name=allow_breaking,json=allowBreaking,proto3" json:"allow_breaking,omitempty"` // accept changes that PlanProject lists as breaking
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ApplyProjectRequest) Reset() {
+	*x = ApplyProjectRequest{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ApplyProjectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ApplyProjectRequest) ProtoMessage() {}
+
+func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
+func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ApplyProjectRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ApplyProjectRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *ApplyProjectRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ApplyProjectRequest) GetSettings() *ProjectSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *ApplyProjectRequest) GetPipelines() []*ProjectPipeline {
+	if x != nil {
+		return x.Pipelines
+	}
+	return nil
+}
+
+func (x *ApplyProjectRequest) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *ApplyProjectRequest) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *ApplyProjectRequest) GetAllowBreaking() bool {
+	if x != nil {
+		return x.AllowBreaking
+	}
+	return false
+}
+
 var File_runink_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\x94\x06\n" +
+	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\xb3\a\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1083,7 +1797,11 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\bwarnings\x18\x13 \x03(\tR\bwarnings\x12)\n" +
 	"\x05terms\x18\x14 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x12\x0e\n" +
 	"\x02on\x18\x15 \x03(\tR\x02on\x12!\n" +
-	"\fpartition_by\x18\x16 \x01(\tR\vpartitionBy\x1a9\n" +
+	"\fpartition_by\x18\x16 \x01(\tR\vpartitionBy\x12%\n" +
+	"\x0epartition_zone\x18\x17 \x01(\tR\rpartitionZone\x121\n" +
+	"\x14partitions_succeeded\x18\x18 \x01(\x05R\x13partitionsSucceeded\x12)\n" +
+	"\x10latest_partition\x18\x19 \x01(\tR\x0flatestPartition\x12\x18\n" +
+	"\aproject\x18\x1a \x01(\tR\aproject\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x03\n" +
@@ -1159,7 +1877,63 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +
 	"\x03run\x18\x03 \x01(\tR\x03run\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1a\n" +
-	"\boutdated\x18\x05 \x01(\bR\boutdated2\xcd\x04\n" +
+	"\boutdated\x18\x05 \x01(\bR\boutdated\"\xd6\x01\n" +
+	"\aProject\x12\x12\n" +
+	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x03R\brevision\x12\x16\n" +
+	"\x06commit\x18\x04 \x01(\tR\x06commit\x12\x1d\n" +
+	"\n" +
+	"applied_by\x18\x05 \x01(\tR\tappliedBy\x124\n" +
+	"\aapplied\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aapplied\x12\x1a\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\"M\n" +
+	"\x11GetProjectRequest\x12\x1b\n" +
+	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
+	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"C\n" +
+	"\x0fProjectSettings\x12\x18\n" +
+	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x16\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xf1\x01\n" +
+	"\x0fProjectPipeline\x12\x1b\n" +
+	"\x04name\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12D\n" +
+	"\rbundle_digest\x18\x02 \x01(\tB\x1f\xbaH\x1cr\x1a2\x18^(sha256:[0-9a-f]{64})?$R\fbundleDigest\x12+\n" +
+	"\x06inputs\x18\x03 \x03(\v2\x13.runink.v1.RunInputR\x06inputs\x12/\n" +
+	"\x06writes\x18\x04 \x03(\v2\x17.runink.v1.ProjectTableR\x06writes\x12\x1d\n" +
+	"\n" +
+	"has_errors\x18\x05 \x01(\bR\thasErrors\"\x9e\x01\n" +
+	"\fProjectTable\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12>\n" +
+	"\acolumns\x18\x02 \x03(\v2$.runink.v1.ProjectTable.ColumnsEntryR\acolumns\x1a:\n" +
+	"\fColumnsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\x01\n" +
+	"\x12PlanProjectRequest\x12\x1b\n" +
+	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
+	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x126\n" +
+	"\bsettings\x18\x03 \x01(\v2\x1a.runink.v1.ProjectSettingsR\bsettings\x128\n" +
+	"\tpipelines\x18\x04 \x03(\v2\x1a.runink.v1.ProjectPipelineR\tpipelines\"]\n" +
+	"\vProjectPlan\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x03R\brevision\x122\n" +
+	"\achanges\x18\x02 \x03(\v2\x18.runink.v1.ProjectChangeR\achanges\"\xc8\x01\n" +
+	"\rProjectChange\x12\x1a\n" +
+	"\bpipeline\x18\x01 \x01(\tR\bpipeline\x12\x16\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\x12\x18\n" +
+	"\adetails\x18\x03 \x03(\tR\adetails\x12\x1a\n" +
+	"\bbreaking\x18\x04 \x01(\bR\bbreaking\x121\n" +
+	"\x06breaks\x18\x05 \x03(\v2\x19.runink.v1.BrokenPipelineR\x06breaks\x12\x1a\n" +
+	"\bconflict\x18\x06 \x01(\tR\bconflict\">\n" +
+	"\x0eBrokenPipeline\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\acolumns\x18\x02 \x03(\tR\acolumns\"\xde\x02\n" +
+	"\x13ApplyProjectRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12,\n" +
+	"\x04name\x18\x03 \x01(\tB\x18\xbaH\x15r\x132\x11^[a-z0-9-]{1,40}$R\x04name\x126\n" +
+	"\bsettings\x18\x04 \x01(\v2\x1a.runink.v1.ProjectSettingsR\bsettings\x128\n" +
+	"\tpipelines\x18\x05 \x03(\v2\x1a.runink.v1.ProjectPipelineR\tpipelines\x12\x1a\n" +
+	"\brevision\x18\x06 \x01(\x03R\brevision\x12\x1f\n" +
+	"\x06commit\x18\a \x01(\tB\a\xbaH\x04r\x02\x18dR\x06commit\x12%\n" +
+	"\x0eallow_breaking\x18\b \x01(\bR\rallowBreaking2\x97\x06\n" +
 	"\x0fScheduleService\x129\n" +
 	"\x03Put\x12\x1d.runink.v1.PutScheduleRequest\x1a\x13.runink.v1.Schedule\x129\n" +
 	"\x03Get\x12\x1d.runink.v1.GetScheduleRequest\x1a\x13.runink.v1.Schedule\x12I\n" +
@@ -1168,7 +1942,11 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\x06Resume\x12 .runink.v1.ResumeScheduleRequest\x1a\x13.runink.v1.Schedule\x12M\n" +
 	"\x06Delete\x12 .runink.v1.DeleteScheduleRequest\x1a!.runink.v1.DeleteScheduleResponse\x12C\n" +
 	"\bBackfill\x12\x1a.runink.v1.BackfillRequest\x1a\x1b.runink.v1.BackfillResponse\x12e\n" +
-	"\x0eListPartitions\x12(.runink.v1.ListSchedulePartitionsRequest\x1a).runink.v1.ListSchedulePartitionsResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x0eListPartitions\x12(.runink.v1.ListSchedulePartitionsRequest\x1a).runink.v1.ListSchedulePartitionsResponse\x12>\n" +
+	"\n" +
+	"GetProject\x12\x1c.runink.v1.GetProjectRequest\x1a\x12.runink.v1.Project\x12D\n" +
+	"\vPlanProject\x12\x1d.runink.v1.PlanProjectRequest\x1a\x16.runink.v1.ProjectPlan\x12B\n" +
+	"\fApplyProject\x12\x1e.runink.v1.ApplyProjectRequest\x1a\x12.runink.v1.ProjectB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_schedule_proto_rawDescOnce sync.Once
@@ -1182,7 +1960,7 @@ func file_runink_v1_schedule_proto_rawDescGZIP() []byte {
 	return file_runink_v1_schedule_proto_rawDescData
 }
 
-var file_runink_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_runink_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_runink_v1_schedule_proto_goTypes = []any{
 	(*Schedule)(nil),                       // 0: runink.v1.Schedule
 	(*PutScheduleRequest)(nil),             // 1: runink.v1.PutScheduleRequest
@@ -1198,46 +1976,73 @@ var file_runink_v1_schedule_proto_goTypes = []any{
 	(*ListSchedulePartitionsRequest)(nil),  // 11: runink.v1.ListSchedulePartitionsRequest
 	(*ListSchedulePartitionsResponse)(nil), // 12: runink.v1.ListSchedulePartitionsResponse
 	(*SchedulePartition)(nil),              // 13: runink.v1.SchedulePartition
-	nil,                                    // 14: runink.v1.Schedule.ParamsEntry
-	nil,                                    // 15: runink.v1.PutScheduleRequest.ParamsEntry
-	(*RunInput)(nil),                       // 16: runink.v1.RunInput
-	(*timestamppb.Timestamp)(nil),          // 17: google.protobuf.Timestamp
-	(*RunTerms)(nil),                       // 18: runink.v1.RunTerms
+	(*Project)(nil),                        // 14: runink.v1.Project
+	(*GetProjectRequest)(nil),              // 15: runink.v1.GetProjectRequest
+	(*ProjectSettings)(nil),                // 16: runink.v1.ProjectSettings
+	(*ProjectPipeline)(nil),                // 17: runink.v1.ProjectPipeline
+	(*ProjectTable)(nil),                   // 18: runink.v1.ProjectTable
+	(*PlanProjectRequest)(nil),             // 19: runink.v1.PlanProjectRequest
+	(*ProjectPlan)(nil),                    // 20: runink.v1.ProjectPlan
+	(*ProjectChange)(nil),                  // 21: runink.v1.ProjectChange
+	(*BrokenPipeline)(nil),                 // 22: runink.v1.BrokenPipeline
+	(*ApplyProjectRequest)(nil),            // 23: runink.v1.ApplyProjectRequest
+	nil,                                    // 24: runink.v1.Schedule.ParamsEntry
+	nil,                                    // 25: runink.v1.PutScheduleRequest.ParamsEntry
+	nil,                                    // 26: runink.v1.ProjectTable.ColumnsEntry
+	(*RunInput)(nil),                       // 27: runink.v1.RunInput
+	(*timestamppb.Timestamp)(nil),          // 28: google.protobuf.Timestamp
+	(*RunTerms)(nil),                       // 29: runink.v1.RunTerms
 }
 var file_runink_v1_schedule_proto_depIdxs = []int32{
-	14, // 0: runink.v1.Schedule.params:type_name -> runink.v1.Schedule.ParamsEntry
-	16, // 1: runink.v1.Schedule.inputs:type_name -> runink.v1.RunInput
-	17, // 2: runink.v1.Schedule.added:type_name -> google.protobuf.Timestamp
-	17, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
-	17, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
-	17, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
-	18, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
-	15, // 7: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
-	16, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
-	18, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
+	24, // 0: runink.v1.Schedule.params:type_name -> runink.v1.Schedule.ParamsEntry
+	27, // 1: runink.v1.Schedule.inputs:type_name -> runink.v1.RunInput
+	28, // 2: runink.v1.Schedule.added:type_name -> google.protobuf.Timestamp
+	28, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
+	28, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
+	28, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
+	29, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
+	25, // 7: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
+	27, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
+	29, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
 	0,  // 10: runink.v1.ListSchedulesResponse.schedules:type_name -> runink.v1.Schedule
 	13, // 11: runink.v1.ListSchedulePartitionsResponse.partitions:type_name -> runink.v1.SchedulePartition
-	1,  // 12: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
-	2,  // 13: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
-	3,  // 14: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
-	5,  // 15: runink.v1.ScheduleService.Pause:input_type -> runink.v1.PauseScheduleRequest
-	6,  // 16: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
-	7,  // 17: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
-	9,  // 18: runink.v1.ScheduleService.Backfill:input_type -> runink.v1.BackfillRequest
-	11, // 19: runink.v1.ScheduleService.ListPartitions:input_type -> runink.v1.ListSchedulePartitionsRequest
-	0,  // 20: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
-	0,  // 21: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
-	4,  // 22: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
-	0,  // 23: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
-	0,  // 24: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
-	8,  // 25: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
-	10, // 26: runink.v1.ScheduleService.Backfill:output_type -> runink.v1.BackfillResponse
-	12, // 27: runink.v1.ScheduleService.ListPartitions:output_type -> runink.v1.ListSchedulePartitionsResponse
-	20, // [20:28] is the sub-list for method output_type
-	12, // [12:20] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	28, // 12: runink.v1.Project.applied:type_name -> google.protobuf.Timestamp
+	27, // 13: runink.v1.ProjectPipeline.inputs:type_name -> runink.v1.RunInput
+	18, // 14: runink.v1.ProjectPipeline.writes:type_name -> runink.v1.ProjectTable
+	26, // 15: runink.v1.ProjectTable.columns:type_name -> runink.v1.ProjectTable.ColumnsEntry
+	16, // 16: runink.v1.PlanProjectRequest.settings:type_name -> runink.v1.ProjectSettings
+	17, // 17: runink.v1.PlanProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
+	21, // 18: runink.v1.ProjectPlan.changes:type_name -> runink.v1.ProjectChange
+	22, // 19: runink.v1.ProjectChange.breaks:type_name -> runink.v1.BrokenPipeline
+	16, // 20: runink.v1.ApplyProjectRequest.settings:type_name -> runink.v1.ProjectSettings
+	17, // 21: runink.v1.ApplyProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
+	1,  // 22: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
+	2,  // 23: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
+	3,  // 24: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
+	5,  // 25: runink.v1.ScheduleService.Pause:input_type -> runink.v1.PauseScheduleRequest
+	6,  // 26: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
+	7,  // 27: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
+	9,  // 28: runink.v1.ScheduleService.Backfill:input_type -> runink.v1.BackfillRequest
+	11, // 29: runink.v1.ScheduleService.ListPartitions:input_type -> runink.v1.ListSchedulePartitionsRequest
+	15, // 30: runink.v1.ScheduleService.GetProject:input_type -> runink.v1.GetProjectRequest
+	19, // 31: runink.v1.ScheduleService.PlanProject:input_type -> runink.v1.PlanProjectRequest
+	23, // 32: runink.v1.ScheduleService.ApplyProject:input_type -> runink.v1.ApplyProjectRequest
+	0,  // 33: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
+	0,  // 34: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
+	4,  // 35: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
+	0,  // 36: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
+	0,  // 37: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
+	8,  // 38: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
+	10, // 39: runink.v1.ScheduleService.Backfill:output_type -> runink.v1.BackfillResponse
+	12, // 40: runink.v1.ScheduleService.ListPartitions:output_type -> runink.v1.ListSchedulePartitionsResponse
+	14, // 41: runink.v1.ScheduleService.GetProject:output_type -> runink.v1.Project
+	20, // 42: runink.v1.ScheduleService.PlanProject:output_type -> runink.v1.ProjectPlan
+	14, // 43: runink.v1.ScheduleService.ApplyProject:output_type -> runink.v1.Project
+	33, // [33:44] is the sub-list for method output_type
+	22, // [22:33] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_schedule_proto_init() }
@@ -1252,7 +2057,7 @@ func file_runink_v1_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_schedule_proto_rawDesc), len(file_runink_v1_schedule_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,9 @@ const (
 	ScheduleService_Delete_FullMethodName         = "/runink.v1.ScheduleService/Delete"
 	ScheduleService_Backfill_FullMethodName       = "/runink.v1.ScheduleService/Backfill"
 	ScheduleService_ListPartitions_FullMethodName = "/runink.v1.ScheduleService/ListPartitions"
+	ScheduleService_GetProject_FullMethodName     = "/runink.v1.ScheduleService/GetProject"
+	ScheduleService_PlanProject_FullMethodName    = "/runink.v1.ScheduleService/PlanProject"
+	ScheduleService_ApplyProject_FullMethodName   = "/runink.v1.ScheduleService/ApplyProject"
 )
 
 // ScheduleServiceClient is the client API for ScheduleService service.
@@ -52,6 +55,13 @@ type ScheduleServiceClient interface {
 	Backfill(ctx context.Context, in *BackfillRequest, opts ...grpc.CallOption) (*BackfillResponse, error)
 	// ListPartitions lists the partitions of a pipeline that have run or are due, in the order of time.
 	ListPartitions(ctx context.Context, in *ListSchedulePartitionsRequest, opts ...grpc.CallOption) (*ListSchedulePartitionsResponse, error)
+	// GetProject describes the last apply of a project. Its revision is 0 if the herd does not have the project.
+	GetProject(ctx context.Context, in *GetProjectRequest, opts ...grpc.CallOption) (*Project, error)
+	// PlanProject lists what ApplyProject would change, and what that would break. The bundles need not be uploaded.
+	PlanProject(ctx context.Context, in *PlanProjectRequest, opts ...grpc.CallOption) (*ProjectPlan, error)
+	// ApplyProject replaces all schedules of a project, or none. The bundles and inputs must already be uploaded. It
+	// requires state version 5.
+	ApplyProject(ctx context.Context, in *ApplyProjectRequest, opts ...grpc.CallOption) (*Project, error)
 }
 
 type scheduleServiceClient struct {
@@ -142,6 +152,36 @@ func (c *scheduleServiceClient) ListPartitions(ctx context.Context, in *ListSche
 	return out, nil
 }
 
+func (c *scheduleServiceClient) GetProject(ctx context.Context, in *GetProjectRequest, opts ...grpc.CallOption) (*Project, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Project)
+	err := c.cc.Invoke(ctx, ScheduleService_GetProject_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *scheduleServiceClient) PlanProject(ctx context.Context, in *PlanProjectRequest, opts ...grpc.CallOption) (*ProjectPlan, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProjectPlan)
+	err := c.cc.Invoke(ctx, ScheduleService_PlanProject_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *scheduleServiceClient) ApplyProject(ctx context.Context, in *ApplyProjectRequest, opts ...grpc.CallOption) (*Project, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Project)
+	err := c.cc.Invoke(ctx, ScheduleService_ApplyProject_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ScheduleServiceServer is the server API for ScheduleService service.
 // All implementations must embed UnimplementedScheduleServiceServer
 // for forward compatibility.
@@ -165,6 +205,13 @@ type ScheduleServiceServer interface {
 	Backfill(context.Context, *BackfillRequest) (*BackfillResponse, error)
 	// ListPartitions lists the partitions of a pipeline that have run or are due, in the order of time.
 	ListPartitions(context.Context, *ListSchedulePartitionsRequest) (*ListSchedulePartitionsResponse, error)
+	// GetProject describes the last apply of a project. Its revision is 0 if the herd does not have the project.
+	GetProject(context.Context, *GetProjectRequest) (*Project, error)
+	// PlanProject lists what ApplyProject would change, and what that would break. The bundles need not be uploaded.
+	PlanProject(context.Context, *PlanProjectRequest) (*ProjectPlan, error)
+	// ApplyProject replaces all schedules of a project, or none. The bundles and inputs must already be uploaded. It
+	// requires state version 5.
+	ApplyProject(context.Context, *ApplyProjectRequest) (*Project, error)
 	mustEmbedUnimplementedScheduleServiceServer()
 }
 
@@ -198,6 +245,15 @@ func (UnimplementedScheduleServiceServer) Backfill(context.Context, *BackfillReq
 }
 func (UnimplementedScheduleServiceServer) ListPartitions(context.Context, *ListSchedulePartitionsRequest) (*ListSchedulePartitionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPartitions not implemented")
+}
+func (UnimplementedScheduleServiceServer) GetProject(context.Context, *GetProjectRequest) (*Project, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetProject not implemented")
+}
+func (UnimplementedScheduleServiceServer) PlanProject(context.Context, *PlanProjectRequest) (*ProjectPlan, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlanProject not implemented")
+}
+func (UnimplementedScheduleServiceServer) ApplyProject(context.Context, *ApplyProjectRequest) (*Project, error) {
+	return nil, status.Error(codes.Unimplemented, "method ApplyProject not implemented")
 }
 func (UnimplementedScheduleServiceServer) mustEmbedUnimplementedScheduleServiceServer() {}
 func (UnimplementedScheduleServiceServer) testEmbeddedByValue()                         {}
@@ -364,6 +420,60 @@ func _ScheduleService_ListPartitions_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ScheduleService_GetProject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetProjectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScheduleServiceServer).GetProject(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ScheduleService_GetProject_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScheduleServiceServer).GetProject(ctx, req.(*GetProjectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ScheduleService_PlanProject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlanProjectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScheduleServiceServer).PlanProject(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ScheduleService_PlanProject_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScheduleServiceServer).PlanProject(ctx, req.(*PlanProjectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ScheduleService_ApplyProject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ApplyProjectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScheduleServiceServer).ApplyProject(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ScheduleService_ApplyProject_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScheduleServiceServer).ApplyProject(ctx, req.(*ApplyProjectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ScheduleService_ServiceDesc is the grpc.ServiceDesc for ScheduleService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -402,6 +512,18 @@ var ScheduleService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListPartitions",
 			Handler:    _ScheduleService_ListPartitions_Handler,
+		},
+		{
+			MethodName: "GetProject",
+			Handler:    _ScheduleService_GetProject_Handler,
+		},
+		{
+			MethodName: "PlanProject",
+			Handler:    _ScheduleService_PlanProject_Handler,
+		},
+		{
+			MethodName: "ApplyProject",
+			Handler:    _ScheduleService_ApplyProject_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

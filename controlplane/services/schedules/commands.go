@@ -21,6 +21,8 @@ const (
 
 	CmdBackfill         = "schedules.backfill"
 	CmdUpdatePartitions = "schedules.update_partitions"
+
+	CmdApply = "schedules.apply"
 )
 
 // Principal is the principal of the commands that the leader proposes itself.
@@ -42,6 +44,7 @@ func Register(reg *barn.Registry, h Hooks) {
 	partitioned := barn.Since(feature.Partitions.Version())
 	reg.Handle(CmdBackfill, 1, barn.JSONHandler(updatePartitions), partitioned)
 	reg.Handle(CmdUpdatePartitions, 1, barn.JSONHandler(updatePartitions), partitioned, barn.Unaudited())
+	reg.Handle(CmdApply, 1, barn.JSONHandler(h.apply), barn.Since(feature.Projects.Version()))
 }
 
 // putPayload is the payload of CmdPut.
@@ -58,41 +61,57 @@ type change struct {
 	Progress Progress `json:"progress,omitzero"`
 }
 
-// put adds a schedule, or replaces the schedule with the same name. Due times before this command are ignored.
-// However, if a due run is already deferred until the previous run finishes, it stays deferred.
+const opPut = "add schedule"
+
+// put adds a schedule, or replaces the schedule with the same name.
 func (h Hooks) put(tx *barn.Tx, m barn.Meta, p putPayload) (Schedule, error) {
-	const op = "add schedule"
 	s := Schedule{Definition: p.Definition, Owner: p.Owner, Added: m.Time, Changed: m.Time}
 	tx.Audit(map[string]string{"schedule": s.Name, "herd": s.Herd, "bundle": s.Bundle, "times": s.Times, "zone": s.Zone})
-	if !h.HerdExists(tx, s.Herd) {
-		return s, errs.E(errs.NotFound, op, "herd %q not found", s.Herd).WithField("herd").WithHint("list the herds with `runink herd list`")
-	}
-	if err := checkAcyclic(tx, &s); err != nil {
+	if err := h.checkHerd(tx, opPut, s.Herd); err != nil {
 		return s, err
 	}
+	if err := replaceSchedule(tx, &s); err != nil {
+		return s, err
+	}
+	return s, checkAcyclic(tx, s.Herd, &s)
+}
+
+func (h Hooks) checkHerd(tx *barn.Tx, op, herd string) error {
+	if !h.HerdExists(tx, herd) {
+		return errs.E(errs.NotFound, op, "herd %q not found", herd).WithField("herd").WithHint("list the herds with `runink herd list`")
+	}
+	return nil
+}
+
+// replaceSchedule stores a schedule, which continues the progress of any with the same name. Due times before it was added are
+// ignored. However, if a due run is already deferred until the previous run finishes, it stays deferred.
+func replaceSchedule(tx *barn.Tx, s *Schedule) error {
 	for _, d := range s.blobs() {
 		b, ok, err := artifacts.Lookup(tx, d)
 		if err != nil {
-			return s, err
+			return err
 		}
 		if !ok || !b.OwnedBy(s.Herd) {
-			return s, errs.E(errs.NotFound, op, "%s is not stored for herd %s", d, s.Herd).WithHint("upload it first")
+			return errs.E(errs.NotFound, opPut, "%s is not stored for herd %s", d, s.Herd).WithHint("upload it first")
 		}
 	}
 	if _, ok := tx.Get(key(s.Herd, s.Name)); ok {
-		old, err := Read(tx, op, s.Herd, s.Name)
+		old, err := Read(tx, opPut, s.Herd, s.Name)
 		if err != nil {
-			return s, err
+			return err
+		}
+		if old.Project != "" && old.Project != s.Project {
+			return errs.E(errs.Conflict, opPut, "schedule %s belongs to project %s", s.Name, old.Project).WithHint("change it with `runink apply`")
 		}
 		updateRefs(tx, &old, artifacts.Unref)
 		s.Progress = old.Progress
 		if err := s.adoptPartitions(tx, &old.Definition); err != nil {
-			return s, err
+			return err
 		}
 	}
-	updateRefs(tx, &s, artifacts.Ref)
-	s.Done, s.SkipReason = m.Time, ""
-	return s, store(tx, &s)
+	updateRefs(tx, s, artifacts.Ref)
+	s.Done, s.SkipReason = s.Added, ""
+	return store(tx, s)
 }
 
 // updateRefs calls ref, which adds or removes a reference, for the schedule's bundle and inputs. The references
@@ -134,7 +153,11 @@ func editHandler(fn func(*Schedule, barn.Meta, change)) func(*barn.Tx, barn.Meta
 
 func remove(tx *barn.Tx, _ barn.Meta, c change) (Schedule, error) {
 	tx.Audit(map[string]string{"schedule": c.Name, "herd": c.Herd})
-	s, err := Read(tx, "remove schedule", c.Herd, c.Name)
+	return deleteSchedule(tx, c.Herd, c.Name)
+}
+
+func deleteSchedule(tx *barn.Tx, herd, name string) (Schedule, error) {
+	s, err := Read(tx, "remove schedule", herd, name)
 	if err != nil {
 		return s, err
 	}

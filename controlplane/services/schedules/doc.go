@@ -6,6 +6,8 @@
 // partition (partitions.go). A due time produces no run only if the schedule's rules skip it or the submission is
 // rejected. The schedule then records the reason.
 //
+// A project's schedules are replaced together, in one log entry (projects.go).
+//
 // The package does not execute runs itself. It submits each run on behalf of the schedule's owner, with the same
 // checks as a manual submission.
 package schedules

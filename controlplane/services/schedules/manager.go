@@ -23,8 +23,9 @@ import (
 type Runs interface {
 	// Submit submits a run on behalf of a principal. Repeating a request ID returns the same run.
 	Submit(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error)
-	// CheckScheduled is a dry run of Submit, for which the pipeline's tables need not exist yet.
-	CheckScheduled(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error)
+	// CheckScheduled is a dry run of Submit, for which the pipeline's tables need not exist yet. Those in the sorted
+	// list rewritten may also have other columns.
+	CheckScheduled(ctx context.Context, principal string, req *apiv1.SubmitRunRequest, rewritten ...string) (*apiv1.Run, error)
 	// Get returns a run, or a NotFound error if it was deleted.
 	Get(v barn.View, id string) (*apiv1.Run, error)
 	// Watch calls send whenever the run changes, and returns after the run has finished.

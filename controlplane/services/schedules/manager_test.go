@@ -102,7 +102,7 @@ func (w *testEnv) Plan(context.Context, string) (*plan.Plan, error) {
 	return &plan.Plan{Name: "sales", Schedule: &w.sched, Partitioned: w.partitioned, Params: []plan.Param{{Name: plan.Scheduled, Type: "time", Required: true}}}, nil
 }
 
-func (w *testEnv) CheckScheduled(context.Context, string, *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
+func (w *testEnv) CheckScheduled(context.Context, string, *apiv1.SubmitRunRequest, ...string) (*apiv1.Run, error) {
 	return nil, w.submitErr
 }
 

@@ -93,12 +93,12 @@ func backfillRange(partitioning *plan.Partitioning, from, to string, now time.Ti
 		return nil, errs.E(errs.Invalid, op, "the range lacks an end").WithHint("name the first and the last partition, or ask for those that have failed")
 	case first.Name < calendar.First.Name:
 		return nil, errs.E(errs.Invalid, op, "%s is before the first partition, %s", first.Name, calendar.First.Name).WithField("from").
-			WithHint("start later, or change since= and add the schedule again")
+			WithHint("name a later one, or change since= and deploy the pipeline again")
 	case last.Name < first.Name:
 		return nil, errs.E(errs.Invalid, op, "%s is before %s", last.Name, first.Name).WithField("to").WithHint("swap the two")
 	case last.Name > latest.Name:
 		return nil, errs.E(errs.Invalid, op, "partition %s has not ended", last.Name).WithField("to").
-			WithHint("end with %s; to load a partition early, pass its name to `runink run` with --param partition=NAME", latest.Name)
+			WithHint("the latest that has ended is %s; to load a partition early, pass its name to `runink run` with --param partition=NAME", latest.Name)
 	}
 	for p := range calendar.Overlapping(first.Start, last.End) {
 		if names = append(names, p.Name); len(names) > maxStalePerCommand {
@@ -189,4 +189,15 @@ func summarizePartitions(r barn.Reader, s *Schedule) (string, error) {
 		return "", err
 	}
 	return "partitions: " + strings.Join(parts, ", "), err
+}
+
+// countSucceeded reads only the keys of the records, of which there may be 100,000.
+func countSucceeded(r barn.Reader, s *Schedule) (count int32, latest string) {
+	prefix := string(finishedPartitions) + s.partitionKey("")
+	r.Range(prefix, func(key string, _ barn.Value) bool {
+		count++
+		latest = key[len(prefix):]
+		return true
+	})
+	return count, latest
 }

@@ -106,17 +106,26 @@ func (d *Definition) deletePartitions(tx *barn.Tx, matches func(name string) boo
 	return err
 }
 
+// checkPartitioning refuses to replace a schedule with one whose partitions are other intervals.
+func (d *Definition) checkPartitioning(old *Definition) error {
+	if old.Partitioned == nil || d.Partitioned != nil && d.Partitioned.String() == old.Partitioned.String() {
+		return nil
+	}
+	return errs.E(errs.Conflict, opPut, "schedule %s is partitioned %s, which cannot change", d.Name, old.Partitioned).
+		WithHint("first run `runink schedule remove %s`, which forgets what partitions have run", d.Name)
+}
+
 // adoptPartitions prepares a schedule that replaces another to continue with its partitions.
 func (s *Schedule) adoptPartitions(tx *barn.Tx, old *Definition) error {
+	if err := s.checkPartitioning(old); err != nil {
+		return err
+	}
 	switch {
 	case old.Partitioned == nil && s.Partitioned == nil:
 		return nil
 	case old.Partitioned == nil:
 		s.Progress = Progress{}
 		return nil
-	case s.Partitioned == nil || s.Partitioned.String() != old.Partitioned.String():
-		return errs.E(errs.Conflict, "add schedule", "schedule %s is partitioned %s, which cannot change", s.Name, old.Partitioned).
-			WithHint("first run `runink schedule remove %s`, which forgets what partitions have run", s.Name)
 	case s.Partitioned.Since == old.Partitioned.Since && slices.Equal(s.On, old.On):
 		return nil
 	}

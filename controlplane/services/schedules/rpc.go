@@ -36,11 +36,7 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 	if err != nil {
 		return nil, err
 	}
-	first := d.request(m.cfg.Clock.Now().Truncate(time.Minute))
-	if d.Partitioned != nil {
-		first.Params[plan.ParamPartition] = d.Partitioned.Since
-	}
-	trial, err := m.cfg.Runs.CheckScheduled(ctx, o.Principal, first)
+	trial, err := m.cfg.Runs.CheckScheduled(ctx, o.Principal, m.firstRequest(d))
 	if err != nil {
 		return nil, err
 	}
@@ -49,23 +45,18 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 	if v, err = m.view(ctx); err != nil {
 		return nil, err
 	}
-	warnings := trial.GetWarnings()
-	if last, err := newTriggerGraph(v, nil).lastChange(&Schedule{Definition: *d}); err != nil {
+	missing, err := warnOfMissingTable(v, &Schedule{Definition: *d})
+	if err != nil {
 		return nil, err
-	} else if last.missing != "" {
-		warnings = append(warnings, "table "+last.missing+" does not exist; no change starts a run until it does")
 	}
+	warnings := append(trial.GetWarnings(), missing...)
 	if old, err := Read(v, "add schedule", d.Herd, d.Name); err == nil {
 		replaced, err := m.checkReplacement(ctx, &old.Definition, d)
 		if err != nil {
 			return nil, err
 		}
 		warnings = append(warnings, replaced...)
-		// Submit any run whose time has come under the old definition. A change of tables waits for the new one.
-		old.On = nil
-		if err := m.processSchedule(ctx, v, &old, nil); err != nil {
-			m.cfg.Log.Warn("failed to submit a due run before replacing its schedule", "herd", d.Herd, "schedule", d.Name, "err", err)
-		}
+		m.submitBeforeReplacing(ctx, v, old)
 	} else if !errors.Is(err, errs.NotFound) {
 		return nil, err
 	}
@@ -74,6 +65,32 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 		added.Warnings = warnings
 	}
 	return added, err
+}
+
+// firstRequest returns the submission for the dry run of a schedule.
+func (m *Manager) firstRequest(d *Definition) *apiv1.SubmitRunRequest {
+	req := d.request(m.cfg.Clock.Now().Truncate(time.Minute))
+	if d.Partitioned != nil {
+		req.Params[plan.ParamPartition] = d.Partitioned.Since
+	}
+	return req
+}
+
+func warnOfMissingTable(r barn.Reader, s *Schedule) (warnings []string, _ error) {
+	last, err := newTriggerGraph(r, nil).lastChange(s)
+	if err != nil || last.missing == "" {
+		return nil, err
+	}
+	return []string{"table " + last.missing + " does not exist; no change starts a run until it does"}, nil
+}
+
+// submitBeforeReplacing submits any run whose time has come under the old definition. A change of tables waits for the new one.
+// The caller must hold mu.
+func (m *Manager) submitBeforeReplacing(ctx context.Context, v barn.View, old Schedule) {
+	old.On = nil
+	if err := m.processSchedule(ctx, v, &old, nil); err != nil {
+		m.cfg.Log.Warn("failed to submit a due run before replacing its schedule", "herd", old.Herd, "schedule", old.Name, "err", err)
+	}
 }
 
 // checkReplacement refuses to replace the schedule of another pipeline that has the same name. It announces any other
@@ -119,6 +136,10 @@ func (m *Manager) buildDefinition(ctx context.Context, req *apiv1.PutScheduleReq
 		return nil, errs.E(errs.Unimplemented, op, "scheduled runs cannot have dependencies").WithField("terms.dependencies").
 			WithHint("add the schedule after its dependencies have finished")
 	}
+	return m.definitionOf(p, req)
+}
+
+func (m *Manager) definitionOf(p *plan.Plan, req *apiv1.PutScheduleRequest) (_ *Definition, err error) {
 	when := cmp.Or(p.Schedule, &plan.Schedule{}) // Without one, only backfills start runs.
 	d := &Definition{
 		Herd: req.Herd, Name: p.Name, Bundle: req.BundleDigest, Params: req.Params, HasScheduledParam: p.HasScheduledParam(),
@@ -135,7 +156,7 @@ func (m *Manager) buildDefinition(ctx context.Context, req *apiv1.PutScheduleReq
 	if len(d.On) > 0 || d.Partitioned != nil {
 		d.Writes = p.ManagedTables(plan.KindSink)
 	}
-	if d.Times != "" || len(d.On) == 0 && d.Partitioned == nil {
+	if d.Times != "" || d.isManual() && p.Schedule != nil {
 		_, err = m.calendars.get(d)
 	}
 	return d, err
@@ -248,6 +269,7 @@ func (m *Manager) messageIn(v barn.View, s *Schedule, triggers *triggerGraph) (*
 		Times: s.Times, Zone: s.Zone, Missed: s.Missed, Overlap: s.Overlap,
 		BundleDigest: s.Bundle, Params: s.Params, Inputs: s.request(time.Time{}).Inputs,
 		Added: timestampOrNil(s.Added), Waiting: timestampOrNil(s.Deferred), Last: timestampOrNil(s.RunTime), LastRun: s.Run, Terms: s.Terms, On: s.On,
+		Project: s.Project,
 	}
 	if s.Stopped != "" {
 		out.Reason = s.Stopped
@@ -263,6 +285,8 @@ func (m *Manager) messageIn(v barn.View, s *Schedule, triggers *triggerGraph) (*
 			return nil, err
 		}
 		out.PartitionBy, out.Reason = s.Partitioned.By, cmp.Or(out.Reason, summary)
+		out.PartitionZone = s.Partitioned.Zone
+		out.PartitionsSucceeded, out.LatestPartition = countSucceeded(v, s)
 	} else if len(s.On) > 0 && out.State == active {
 		change, waits, err := triggers.due(s)
 		if err != nil {

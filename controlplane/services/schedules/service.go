@@ -32,13 +32,18 @@ func Service(warnings func(context.Context, *v1.Run) []string) service.Definitio
 
 			v1.ScheduleService_Backfill_FullMethodName:       {Allow: runners, Herd: service.InRequest},
 			v1.ScheduleService_ListPartitions_FullMethodName: {Allow: viewers, Herd: service.InRequest},
+
+			v1.ScheduleService_GetProject_FullMethodName:   {Allow: viewers, Herd: service.InRequest},
+			v1.ScheduleService_PlanProject_FullMethodName:  {Allow: viewers, Herd: service.InRequest},
+			v1.ScheduleService_ApplyProject_FullMethodName: {Allow: runners, Herd: service.InRequest},
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
 			authorize := func(v barn.View, o Owner, herd string) error { return AuthorizeOwner(h.Policy, v, o, herd) }
 			return &server{h: h, m: New(Config{Barn: h.Barn, Runs: r, Authorize: authorize, Log: h.Log}), warnings: warnings}
 		},
-		Commands:  func(reg *barn.Registry) { Register(reg, Hooks{HerdExists: identity.HerdExists}) },
-		HerdInUse: HerdInUse,
+		Commands:    func(reg *barn.Registry) { Register(reg, Hooks{HerdExists: identity.HerdExists}) },
+		HerdInUse:   HerdInUse,
+		HerdDeleted: deleteProjects,
 	}
 }
 
@@ -139,6 +144,25 @@ func (s *server) Backfill(ctx context.Context, req *v1.BackfillRequest) (*v1.Bac
 // ListPartitions implements ScheduleService.
 func (s *server) ListPartitions(ctx context.Context, req *v1.ListSchedulePartitionsRequest) (*v1.ListSchedulePartitionsResponse, error) {
 	return s.m.ListPartitions(ctx, req)
+}
+
+// GetProject implements ScheduleService.
+func (s *server) GetProject(ctx context.Context, req *v1.GetProjectRequest) (*v1.Project, error) {
+	return s.m.GetProject(ctx, req)
+}
+
+// PlanProject implements ScheduleService.
+func (s *server) PlanProject(ctx context.Context, req *v1.PlanProjectRequest) (*v1.ProjectPlan, error) {
+	return s.m.PlanProject(ctx, req)
+}
+
+// ApplyProject implements ScheduleService.
+func (s *server) ApplyProject(ctx context.Context, req *v1.ApplyProjectRequest) (*v1.Project, error) {
+	owner, err := s.owner(ctx, req.GetHerd(), req.GetSettings().GetAccount())
+	if err != nil {
+		return nil, err
+	}
+	return s.m.ApplyProject(ctx, owner, req)
 }
 
 // AuthorizeOwner returns nil if a schedule's owner could currently submit a run to the herd manually.

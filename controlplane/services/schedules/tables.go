@@ -48,7 +48,12 @@ type Definition struct {
 	On          []string           `json:"on,omitempty"`
 	Writes      []string           `json:"writes,omitempty"`
 	Partitioned *plan.Partitioning `json:"partitioned,omitempty"`
+	// Project is the name of the project that has applied the schedule. It requires feature.Projects.
+	Project string `json:"project,omitempty"`
 }
+
+// isManual reports whether nothing ever makes the schedule due. Only a project has such schedules.
+func (d *Definition) isManual() bool { return d.Times == "" && len(d.On) == 0 && d.Partitioned == nil }
 
 // Input is a file that one of the pipeline's sources reads.
 type Input struct {

@@ -169,19 +169,22 @@ func (g *triggerGraph) unfinishedWork(s *Schedule, written *metastore.Table) (st
 	return "", err
 }
 
-// checkAcyclic refuses a schedule whose runs would start each other forever.
-func checkAcyclic(r barn.Reader, added *Schedule) error {
-	if len(added.On) == 0 {
+// checkAcyclic refuses schedules whose runs would start each other forever. r must have them already.
+func checkAcyclic(r barn.Reader, herd string, added ...*Schedule) error {
+	if !slices.ContainsFunc(added, func(s *Schedule) bool { return len(s.On) > 0 }) {
 		return nil
 	}
-	all, err := List(r, added.Herd)
+	all, err := List(r, herd)
 	if err != nil {
 		return err
 	}
-	all = append(slices.DeleteFunc(all, func(s Schedule) bool { return s.Name == added.Name }), *added)
-	if cycle := newTriggerGraph(r, all).findCycle(added, added.Name); cycle != nil {
-		return errs.E(errs.Invalid, "add schedule", "the schedules would start each other forever: %s", strings.Join(append(cycle, added.Name), ", then ")).
-			WithHint("remove a table from on= in one of them")
+	g := newTriggerGraph(r, all)
+	for _, s := range added {
+		clear(g.isVisited)
+		if cycle := g.findCycle(s, s.Name); cycle != nil {
+			return errs.E(errs.Invalid, opPut, "the schedules would start each other forever: %s", strings.Join(append(cycle, s.Name), ", then ")).
+				WithHint("remove a table from on= in one of them")
+		}
 	}
 	return nil
 }
