@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -24,7 +25,7 @@ func newBackfillCmd() *cobra.Command {
 		req.Herd, req.Name, req.From, req.To = s.Herd, s.Name, cmp.Or(partition, req.From), cmp.Or(partition, req.To)
 		resp, err := cl.Backfill(c.Context(), req)
 		if err != nil {
-			return err
+			return withRangeFlag(err, partition != "")
 		}
 		if s.State != "active" {
 			fmt.Fprintf(c.ErrOrStderr(), "warning: the schedule is %s, so nothing runs before `runink schedule resume %s`\n", s.State, s.Name)
@@ -42,7 +43,7 @@ func newBackfillCmd() *cobra.Command {
 		return awaitBackfill(c.Context(), c.ErrOrStderr(), cl, s, resp)
 	})
 	c.Long = `Run partitions of a pipeline with @partitioned again, or for the first time. The pipeline must have been added
-with "runink schedule add". The cluster runs them oldest first, and then the partitions of other pipelines that depend
+with "runink schedule add" or "runink apply". The cluster runs them oldest first, and then the partitions of other pipelines that depend
 on them. Follow them with "runink schedule partitions".`
 	c.Example = "  runink backfill trips --from 2026-03-01 --to 2026-03-30 --parallel 4\n  runink backfill trips --partition 2026-03-10 --wait"
 	fl := c.Flags()
@@ -55,6 +56,18 @@ on them. Follow them with "runink schedule partitions".`
 	addClientFlags(c)
 	addOutputFlag(c)
 	return c
+}
+
+// withRangeFlag replaces the request's field from or to in an error with the flag that has set it.
+func withRangeFlag(err error, isOnePartition bool) error {
+	e, ok := errors.AsType[*errs.Error](err)
+	switch {
+	case !ok || e.Field != "from" && e.Field != "to":
+		return err
+	case isOnePartition:
+		return e.WithField("--partition")
+	}
+	return e.WithField("--" + e.Field)
 }
 
 // awaitBackfill waits until no partition in a range is pending or running. It reports what the first of them waits for.
@@ -97,7 +110,7 @@ func newSchedulePartitionsCmd() *cobra.Command {
 		req.Herd, req.Name = s.Herd, s.Name
 		resp, err := cl.ListPartitions(c.Context(), req)
 		if err != nil {
-			return err
+			return withRangeFlag(err, false)
 		}
 		if resp.Omitted > 0 {
 			fmt.Fprintf(c.ErrOrStderr(), "note: %d earlier partitions are not shown; raise --limit, or pass --to\n", resp.Omitted)

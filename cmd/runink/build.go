@@ -31,6 +31,9 @@ same digest. The bundle is the only file written to your directory.`,
   runink build flights.dsl --out /tmp/flights.bundle`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := useTarget(c, args[0], anyTarget); err != nil {
+				return err
+			}
 			b, err := buildBundle(withAnyTables(withPlanLimit(c, nil), c), c.ErrOrStderr(), args[0], scenario, out, archs)
 			if err != nil {
 				return err
@@ -44,6 +47,7 @@ same digest. The bundle is the only file written to your directory.`,
 	c.Flags().StringVar(&out, "out", "", "output file (default: NAME.bundle next to the .dsl file)")
 	c.Flags().StringVar(&scenario, "scenario", "", "scenario to build, if the file has more than one")
 	addPlanVersionFlag(c)
+	addTargetFlag(c)
 	addArchFlag(c, &archs)
 	addOutputFlag(c)
 	return c
@@ -76,6 +80,11 @@ func buildBundle(ctx context.Context, stderr io.Writer, file, scenario, out stri
 	if out == "" {
 		out = filepath.Join(filepath.Dir(file), p.Name+".bundle")
 	}
+	return buildPlan(ctx, stderr, r, p, out, archs)
+}
+
+// buildPlan writes the bundle of one of r's plans.
+func buildPlan(ctx context.Context, stderr io.Writer, r *compile.Result, p *plan.Plan, out string, archs []string) (*builtBundle, error) {
 	recordOrigins(ctx, stderr, p, nil)
 	return writeBundle(ctx, p, r.Dir, out, archs)
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,10 +19,13 @@ import (
 
 func newCheckCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "check FILE.dsl…",
-		Short: "Validate a pipeline and report all errors",
+		Use:   "check FILE.dsl|DIR…",
+		Short: "Validate a pipeline or a project, and report all errors",
 		Long: `Compile a pipeline and report all errors in one pass: syntax, names, types, contracts, Go steps, and
 rows that have no destination. The command does not run the pipeline or write any files.
+
+DIR is a project: a directory with runink.yaml, or one below it. In a project, a pipeline is compiled against
+the pipelines that write its tables, so the tables need not exist.
 
 If a file has more than 100 errors, only the first 100 are shown, along with the total count ("total"
 in JSON output). The exit status is 2 if there are errors.`,
@@ -34,47 +38,44 @@ in JSON output). The exit status is 2 if there are errors.`,
 	}
 	addOutputFlag(c)
 	addPlanVersionFlag(c)
+	addTargetFlag(c)
 	return c
 }
 
-// check compiles each file. It prints diagnostics to stderr, or writes all of them to stdout as JSON or YAML.
-func check(c *cobra.Command, files []string) error {
+// check compiles each file or project. It prints diagnostics to stderr, or writes all of them to stdout as JSON or YAML.
+func check(c *cobra.Command, paths []string) error {
 	format, err := c.Flags().GetString("output")
 	if err != nil {
 		return err
 	}
 	type finding struct {
-		Path string `json:"path"` // path of the .dsl file, as given
+		Path string `json:"path"` // the .dsl file as given, or the project's runink.yaml; positions start at its directory
 		lang.Diagnostic
 	}
 	all, total := []finding{}, 0
 	hasErrors := false
-	ctx := compile.WithStdin(withAnyTables(withPlanLimit(c, nil), c), (&clibase.BufferedStdin{In: c.InOrStdin()}).Open)
-	for _, file := range files {
-		r, err := compile.CompileForCluster(ctx, file)
+	c.SetContext(compile.WithStdin(c.Context(), (&clibase.BufferedStdin{In: c.InOrStdin()}).Open))
+	for _, path := range paths {
+		checkPath := checkFile
+		if belongsToProject(path) {
+			checkPath = checkProject
+		}
+		r, err := checkPath(c, path)
 		if err != nil {
 			return err
 		}
-		gotypes.WarnOfReplacedSDK(r.Dir, r.Diags)
-		localOnlyNote := ""
-		if r.LocalOnly() {
-			localOnlyNote = "; local runs only, because a cluster has no standard input or output"
-		} else {
-			r.ForCluster()
-		}
-		hasErrors = hasErrors || r.Diags.HasErrors()
-		shown, n := r.Diags.First(lang.MaxShown)
+		hasErrors = hasErrors || r.diags.HasErrors()
+		shown, n := r.diags.First(lang.MaxShown)
 		total += n
 		for _, d := range shown {
-			all = append(all, finding{file, d})
+			all = append(all, finding{r.path, d})
 		}
-		if format == "table" {
-			clibase.PrintDiagnostics(c.ErrOrStderr(), file, r.Diags)
-			if !r.Diags.HasErrors() {
-				for _, p := range r.Plans {
-					fmt.Fprintf(c.OutOrStdout(), "%s: %s, %s, %s%s\n", file, plural(len(p.Blocks), "block"), plural(len(p.Slices), "slice"), plural(len(p.Regions), "region"), localOnlyNote)
-				}
-			}
+		if format != "table" {
+			continue
+		}
+		r.report()
+		if !r.diags.HasErrors() {
+			fmt.Fprintln(c.OutOrStdout(), strings.Join(r.summaries, "\n"))
 		}
 	}
 	if format != "table" {
@@ -86,6 +87,36 @@ func check(c *cobra.Command, files []string) error {
 		return clibase.ErrDiagnosed
 	}
 	return nil
+}
+
+// checked is the result of checking one argument.
+type checked struct {
+	path      string
+	diags     *lang.Diagnostics
+	report    func()   // prints diags
+	summaries []string // valid only if there are no errors
+}
+
+func checkFile(c *cobra.Command, file string) (checked, error) {
+	if err := useTarget(c, file, anyTarget); err != nil {
+		return checked{}, err
+	}
+	r, err := compile.CompileForCluster(withAnyTables(withPlanLimit(c, nil), c), file)
+	if err != nil {
+		return checked{}, err
+	}
+	gotypes.WarnOfReplacedSDK(r.Dir, r.Diags)
+	localOnlyNote := ""
+	if r.LocalOnly() {
+		localOnlyNote = "; local runs only, because a cluster has no standard input or output"
+	} else {
+		r.ForCluster()
+	}
+	result := checked{path: file, diags: r.Diags, report: func() { clibase.PrintDiagnostics(c.ErrOrStderr(), file, r.Diags) }}
+	for _, p := range r.Plans {
+		result.summaries = append(result.summaries, fmt.Sprintf("%s: %s, %s, %s%s", file, plural(len(p.Blocks), "block"), plural(len(p.Slices), "slice"), plural(len(p.Regions), "region"), localOnlyNote))
+	}
+	return result, nil
 }
 
 // compileFile compiles one file for a local run and prints its diagnostics.

@@ -18,22 +18,37 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/format/formats"
+	"github.com/runink/runink/pipeline/lang/projectroot"
 	"github.com/runink/runink/pipeline/llm"
 )
 
 func newPlanCmd() *cobra.Command {
+	var archs []string
 	c := &cobra.Command{
-		Use:   "plan FILE.dsl",
-		Short: "Show a pipeline's execution plan: slices, stages, edges and constraints",
+		Use:   "plan FILE.dsl|DIR",
+		Short: "Show a pipeline's execution plan, or what applying a project would change",
 		Long: `Compile a pipeline and show how it will run, without running it: which blocks are fused into each slice,
 which edges cross slices, what each slice requires from its node, where rejected rows go, and which
 optimisations the planner applies. A slice without memory= may show a memory range; it gets the upper
 limit if the run's inputs are large, and more from 256 MiB of input. Such a run is also divided into the
-tasks of the stages shown, and adds stages that partition its data as needed.`,
+tasks of the stages shown, and adds stages that partition its data as needed.
+
+With the DIR of a project, list the pipelines that "runink apply" would add (+), change (~) and remove (-) in
+the target's herd, and the pipelines and columns downstream that a change breaks. Nothing is uploaded.`,
 		Example: `  runink plan flights.dsl
-  runink plan -o json flights.dsl | jq '.[0].slices'`,
+  runink plan -o json flights.dsl | jq '.[0].slices'
+  runink plan . --target prod`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
+			if isProjectDir(args[0]) {
+				return planProject(c, args[0], archs)
+			}
+			if archs != nil {
+				return badUsage(c, "--arch applies only to the directory of a project")
+			}
+			if err := useTarget(c, args[0], anyTarget); err != nil {
+				return err
+			}
 			form, err := c.Flags().GetString("output")
 			if err != nil {
 				return err
@@ -69,6 +84,8 @@ tasks of the stages shown, and adds stages that partition its data as needed.`,
 	addCatalogFlags(c)
 	addStateFlags(c)
 	addPlanVersionFlag(c)
+	addTargetFlag(c)
+	addArchFlag(c, &archs)
 	return c
 }
 
@@ -88,10 +105,11 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 	if p.Stream != nil {
 		fmt.Fprintf(w, "streaming, with a checkpoint every %s\n", p.Stream.CheckpointInterval)
 	}
-	if schedule := p.Schedule; schedule != nil {
-		fmt.Fprintf(w, "runs at %s (%s) once scheduled with: runink schedule add %s\n", schedule.Times, cmp.Or(schedule.Zone, "UTC"), p.Source)
-	}
+	printTriggers(w, p, dir)
 	for _, prm := range p.Params {
+		if p.Partitioned != nil && slices.Contains(plan.PartitionParams, prm.Name) {
+			continue
+		}
 		value := "required"
 		if prm.DefaultsToNow() {
 			value = "by default the time of submission"
@@ -116,6 +134,7 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 			fmt.Fprintf(w, "%s %s connects to %s\n", b.Kind, b.Name, strings.Join(b.Egress, ", "))
 		}
 		printGovernance(w, &b)
+		printRange(w, &b)
 		var facts []string
 		if b.ReceivesPushes() {
 			facts = append(facts, "receives rows by HTTP")
@@ -193,6 +212,42 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\n", e.ID, e.From, e.To, e.Schema, transport)
 	}
 	return t.Flush()
+}
+
+// printTriggers prints what starts the runs of a pipeline in dir, and what its partitions are.
+func printTriggers(w io.Writer, p *plan.Plan, dir string) {
+	command := "runink schedule add " + p.Source
+	if projectroot.Find(dir) != "" {
+		command = "runink apply"
+	}
+	if s := p.Schedule; s != nil && s.Times != "" {
+		fmt.Fprintf(w, "runs at %s (%s) once scheduled with: %s\n", s.Times, cmp.Or(s.Zone, "UTC"), command)
+	}
+	if s := p.Schedule; s != nil && len(s.On) > 0 {
+		fmt.Fprintf(w, "runs after each change of %s once scheduled with: %s\n", strings.Join(s.On, ", "), command)
+	}
+	if partitioning := p.Partitioned; partitioning != nil {
+		fmt.Fprintf(w, "partitioned %s, since %s", partitioning, partitioning.Since)
+		if partitioning.Lookback > 0 {
+			fmt.Fprintf(w, "; each scheduled time repeats the last %d", partitioning.Lookback)
+		}
+		fmt.Fprintf(w, "\nparameter %s string, required; it sets %s\n", plan.ParamPartition, strings.Join(plan.PartitionParams[1:], ", "))
+	}
+}
+
+// printRange prints the rows that a source is limited to, or that a sink replaces.
+func printRange(w io.Writer, b *plan.Block) {
+	if b.Range == nil {
+		return
+	}
+	verb, upTo := "needs only", "<"
+	if b.Kind == plan.KindSink {
+		verb = "replaces"
+	}
+	if b.Range.IncludesTo {
+		upTo = "<="
+	}
+	fmt.Fprintf(w, "%s %s %s the rows with ${%s} <= %s %s ${%s}\n", b.Kind, b.Name, verb, b.Range.From, b.Range.Column, upTo, b.Range.To)
 }
 
 // printPlannedStages prints how a batch pipeline is divided if its input is large.

@@ -46,7 +46,7 @@ func newRootCmd() *cobra.Command {
 		}
 	}
 	add(groupPipeline, newShowCmd(), newSQLCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newSynthCmd(), newBuildCmd(), newLSPCmd())
-	add(groupRun, newRunCmd(), newScheduleCmd(), newBackfillCmd(), newStreamCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newSSHProxyCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newEventsCmd())
+	add(groupRun, newRunCmd(), newApplyCmd(), newScheduleCmd(), newBackfillCmd(), newStreamCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newSSHProxyCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newEventsCmd())
 	add(groupData, newTableCmd(), newCatalogCmd(), newLineageCmd(), newAnnotationsCmd(), newLLMCmd(), newForgetCmd())
 	add(groupJobs, newUserCmd(), newMountCmd(), newSystemCmd(), newPartitionCmd(), newJobAccountCmd(), newQOSCmd(), newBudgetCmd(), newSubmitFilterCmd(), newLicenceCmd(), newReservationCmd(), newPriorityCmd(), newSlurmCmd(), newImportSlurmCmd(), newSlurmrestdCmd(), newSimulateCmd(), newAccountingCmd())
 	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newNodeCmd(), newRolloutCmd(), newTokenCmd(), newInstallCmd(), newImageCmd())

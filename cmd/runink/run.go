@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,13 +43,30 @@ type runFlags struct {
 	usage      bool
 	scheduling schedulingFlags
 	stream     streamFlags
+	project    projectRunFlags
+}
+
+// runKind is what `runink run` runs.
+type runKind int
+
+const (
+	pipelineKind runKind = iota
+	projectKind
+	programKind
+)
+
+func kindOfPath(path string) runKind {
+	if isDirectory(path) {
+		return projectKind
+	}
+	return pipelineKind
 }
 
 func newRunCmd() *cobra.Command {
 	var f runFlags
 	var program programFlags
 	c := &cobra.Command{
-		Use:   "run FILE.dsl|FILE.bundle | -- PROGRAM [ARGUMENT]...",
+		Use:   "run FILE.dsl|FILE.bundle|DIR | -- PROGRAM [ARGUMENT]...",
 		Short: "Run a pipeline or program on the cluster, or a pipeline locally",
 		Long: `Build a pipeline (or use a bundle from "runink build"), upload it with its inputs, and submit it. A file://
 source reads the file at its URI, relative to the pipeline's directory, unless --input overrides it.
@@ -61,23 +77,37 @@ URIs, relative to the pipeline's directory. Each secret is read from the first o
 --secret PATH=@FILE; the environment variable RUNINK_SECRET_ followed by the path in upper case
 (RUNINK_SECRET_WAREHOUSE_PASSWORD for warehouse/password); the variable named in its @secret.
 
+With DIR, run the pipelines of a project one at a time, each after those whose tables it reads, and wait for
+them. Partitioned pipelines run for the date of --partition, or from --from to --to.
+
 With -- PROGRAM, run the program as a batch job in a shared directory and print the job ID. With --wait,
 show the program's output instead, and exit with its exit code.`,
 		Example: `  runink run flights.dsl --herd analytics --wait
   runink run flights.dsl --param min_delay=30 --input airports=/data/airports.csv
   runink run flights.dsl --qos normal --time 30m
   runink run --local flights.dsl --input airports=/data/airports.csv
+  runink run . --select trips+ --from 2026-03-02 --to 2026-03-08 --target dev
   runink run --cpus 2 --mem 1Gi --time 10m --nodes 2 -- ./train --epochs 3`,
 		Args: func(c *cobra.Command, args []string) error {
 			if c.ArgsLenAtDash() == 0 && len(args) > 0 {
-				return checkRunFlags(c, true, false)
+				return checkRunFlags(c, programKind, false)
 			}
-			return cmp.Or(exactArgs(1, "one FILE.dsl or FILE.bundle, or -- PROGRAM")(c, args), checkRunFlags(c, false, f.local))
+			if err := exactArgs(1, "one FILE.dsl, FILE.bundle or DIR, or -- PROGRAM")(c, args); err != nil {
+				return err
+			}
+			return checkRunFlags(c, kindOfPath(args[0]), f.local)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			f.scheduling.timeLimit = program.timeLimit
 			if c.ArgsLenAtDash() == 0 {
 				return runProgram(c, args, f, &program)
+			}
+			if kindOfPath(args[0]) == projectKind {
+				f.project.partition = program.partition
+				return runProject(c, args[0], f)
+			}
+			if err := useTarget(c, args[0], targetUse(!f.local)); err != nil {
+				return err
 			}
 			if f.local {
 				return startLocal(clibase.WithContext(withPlanLimit(c, nil), c), args[0], f)
@@ -105,6 +135,8 @@ show the program's output instead, and exit with its exit code.`,
 	program.add(c)
 	f.scheduling.add(c)
 	f.stream.add(c)
+	f.project.add(c)
+	addTargetFlag(c)
 	c.Flags().StringVar(&f.scheduling.dependency, "dependency", "", "runs or jobs to wait for, in sbatch syntax, such as afterok:ID")
 	fl := c.Flags()
 	fl.StringVar(&f.herd, "herd", "", "herd to run in (default: the pipeline's @herd)")

@@ -44,15 +44,22 @@ func startLocal(c *cobra.Command, file string, f runFlags) error {
 	if filepath.Ext(file) != ".dsl" {
 		return errs.E(errs.Invalid, op, "%s is not a .dsl file", file).WithHint("specify the pipeline's .dsl file; bundles run only on a cluster")
 	}
-	for _, flag := range []string{"herd", "dry-run", "wait", "id-file", "request-id", "replace", "rollback", "context", "address"} {
-		if c.Flags().Changed(flag) {
-			return errs.E(errs.Invalid, op, "this flag applies only to cluster runs").WithField("--" + flag).WithHint("omit either this flag or --local")
-		}
+	if err := checkLocalFlags(c); err != nil {
+		return err
 	}
 	if f.watch {
 		return watchLocal(c, file, f)
 	}
 	return runLocal(c, file, f)
+}
+
+func checkLocalFlags(c *cobra.Command) error {
+	for _, flag := range []string{"herd", "dry-run", "wait", "id-file", "request-id", "replace", "rollback", "context", "address"} {
+		if c.Flags().Changed(flag) {
+			return errs.E(errs.Invalid, "run locally", "this flag applies only to cluster runs").WithField("--" + flag).WithHint("omit either this flag or --local")
+		}
+	}
+	return nil
 }
 
 // runLocal runs a pipeline on this machine. A pipeline with only built-in steps runs in this process. A pipeline
@@ -142,6 +149,30 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 		res.Usage = nil
 	}
 	return cmp.Or(err, printLocal(c, p, res))
+}
+
+// localBatch is one run of a compiled batch pipeline on this machine.
+type localBatch struct {
+	plan           *plan.Plan
+	file, dir      string // the .dsl file as it is shown, and its absolute directory
+	params, inputs map[string]string
+	secrets        map[string][]byte
+	// llmEnv and warned are as for localEngine.
+	llmEnv map[string]string
+	warned map[string][]string
+}
+
+func runBatch(c *cobra.Command, b localBatch) (*local.Result, error) {
+	displayDir := filepath.Dir(b.file)
+	displayPlan := b.plan.WithBaseDir(displayDir)
+	files, err := local.Paths(displayPlan, b.dir, b.params, b.inputs)
+	if err != nil {
+		return nil, err
+	}
+	if b.plan.Native {
+		return localProgram(c, b.plan, b.dir, displayDir, b.params, b.inputs, files, b.secrets, b.llmEnv, b.warned, local.StreamOptions{})
+	}
+	return localEngine(c, displayPlan, b.dir, b.params, b.inputs, b.secrets, b.llmEnv, b.warned, nil, local.StreamOptions{})
 }
 
 // localEngine runs a plan in this process. llmEnv holds additional environment variables for the plan's @llm steps.

@@ -52,7 +52,7 @@ func (f *programFlags) addJobFlags(c *cobra.Command) {
 	fl.StringVar(&f.memory, "mem", "", "memory per node for the program, such as 1Gi (default: the partition's memory per CPU)")
 	fl.Int32Var(&f.gpus, "gpus", 0, "GPUs per node for the program")
 	fl.DurationVar(&f.timeLimit, "time", 0, "time limit for the program, such as 10m (default: from the partition)")
-	fl.StringVar(&f.partition, "partition", "", "partition for the program (default: the default partition)")
+	fl.StringVar(&f.partition, "partition", "", "partition for the program (default: the default partition), or the one date to run in a project")
 	fl.StringArrayVar(&f.labels, "label", nil, "node label that the program requires, as KEY or KEY=VALUE (repeatable)")
 	fl.StringVar(&f.dir, "chdir", "", "shared `FOLDER` in which the program starts (default: the current directory)")
 	fl.StringVar(&f.root, "root", "", "root file system for the program: a shared directory, tar file or OCI image (default: the host's)")
@@ -63,15 +63,23 @@ func (f *programFlags) addJobFlags(c *cobra.Command) {
 
 // checkRunFlags rejects flags that do not apply to what is being run. Pipeline flags are invalid for a program,
 // program flags are invalid for a pipeline, and scheduling flags are invalid for a local run.
-func checkRunFlags(c *cobra.Command, program, local bool) error {
+func checkRunFlags(c *cobra.Command, kind runKind, local bool) error {
 	for name := range strings.FieldsSeq(schedulingFlagNames + " task-size") {
 		if local && c.Flags().Changed(name) {
 			return badUsage(c, "--%s applies only to cluster runs", name)
 		}
 	}
 	rejectedFlags, appliesTo := strings.Replace(jobFlagNames, " time", " nodes name tty", 1), "a program after --"
-	if program {
-		rejectedFlags, appliesTo = "param input secret scenario plan-version local watch reread task-size usage state drain replace rollback drop-state accept", "a pipeline"
+	for name := range strings.FieldsSeq("select from to") {
+		if kind != projectKind && c.Flags().Changed(name) {
+			return badUsage(c, "--%s applies only to the directory of a project", name)
+		}
+	}
+	switch kind {
+	case projectKind:
+		rejectedFlags = strings.Replace(rejectedFlags, "partition", "", 1)
+	case programKind:
+		rejectedFlags, appliesTo = "target param input secret scenario plan-version local watch reread task-size usage state drain replace rollback drop-state accept", "a pipeline"
 	}
 	for name := range strings.FieldsSeq(rejectedFlags) {
 		if c.Flags().Changed(name) {

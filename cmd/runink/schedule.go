@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/project"
 )
 
 func newScheduleCmd() *cobra.Command {
@@ -84,18 +86,23 @@ func newScheduleActionCmd(verb, short string, action func(*cobra.Command, v1.Sch
 	return c
 }
 
-// findSchedule looks up a schedule by name. The herd is required only if the name is ambiguous.
+// findSchedule looks up a schedule by name, or else by the end of the name that a project has given it. The herd is required
+// only if the name is ambiguous.
 func findSchedule(c *cobra.Command, cl v1.ScheduleServiceClient, herd, name string) (*v1.Schedule, error) {
 	resp, err := cl.List(c.Context(), &v1.ListSchedulesRequest{Herd: herd})
 	if err != nil {
 		return nil, err
 	}
-	var found []*v1.Schedule
+	found := slices.DeleteFunc(slices.Clone(resp.Schedules), func(s *v1.Schedule) bool { return s.Name != name })
+	if len(found) == 0 {
+		found = slices.DeleteFunc(resp.Schedules, func(s *v1.Schedule) bool { return !project.IsShortName(name, s.Name) })
+	}
 	var herds []string
-	for _, s := range resp.Schedules {
-		if s.Name == name {
-			found, herds = append(found, s), append(herds, s.Herd)
+	for _, s := range found {
+		if s.Name != found[0].Name {
+			return nil, errs.E(errs.Invalid, c.CommandPath(), "%q may mean %s or %s", name, found[0].Name, s.Name).WithField("SCHEDULE").WithHint("write the whole name")
 		}
+		herds = append(herds, s.Herd)
 	}
 	switch len(found) {
 	case 0:
@@ -121,6 +128,9 @@ change, or read from a table or from an external system such as S3 or PostgreSQL
 		Example: "  runink schedule add report.dsl\n  runink schedule add report.dsl --param min_price=2 --herd analytics",
 		Args:    exactArgs(1, "one FILE.dsl or FILE.bundle"),
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			if err := useTarget(c, args[0], statedTarget); err != nil {
+				return err
+			}
 			var setBySchedule []string
 			req, err := prepareRun(c, api, args[0], f, func(p *plan.Plan, params, inputs map[string]string) error {
 				setBySchedule = p.ParamsOfSchedule()
@@ -163,6 +173,7 @@ change, or read from a table or from an external system such as S3 or PostgreSQL
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "pipeline parameter, as NAME=VALUE (repeatable)")
 	fl.StringArrayVarP(&f.inputs, "input", "i", nil, "input file for a source, as SOURCE=FILE (repeatable)")
 	addPlanVersionFlag(c)
+	addTargetFlag(c)
 	addArchFlag(c, &f.archs)
 	fl.StringVar(&f.scenario, "scenario", "", "scenario to add, if the file has more than one")
 	return c
@@ -207,9 +218,9 @@ func newScheduleListCmd() *cobra.Command {
 				return err
 			}
 			return emit(c, resp, func(w io.Writer) {
-				row(w, "SCHEDULE", "HERD", "TIMES", "ZONE", "STATE", "NEXT", "LAST", "LAST RUN", "REASON")
+				row(w, "SCHEDULE", "HERD", "TIMES", "ZONE", "PARTITIONS", "STATE", "NEXT", "LAST", "LAST RUN", "REASON")
 				for _, s := range resp.Schedules {
-					row(w, s.Name, s.Herd, scheduleTimes(s), cmp.Or(s.Zone, "UTC"), s.State, formatTime(s.Next), formatTime(s.Last), strings.TrimSpace(s.LastRun+" "+s.LastState), scheduleReason(s))
+					row(w, s.Name, s.Herd, scheduleTimes(s), scheduleZone(s), schedulePartitions(s), s.State, formatTime(s.Next), formatTime(s.Last), strings.TrimSpace(s.LastRun+" "+s.LastState), scheduleReason(s))
 				}
 			})
 		}),
@@ -221,9 +232,27 @@ func newScheduleListCmd() *cobra.Command {
 
 func scheduleTimes(s *v1.Schedule) string {
 	if len(s.On) == 0 {
-		return s.Times
+		return cmp.Or(s.Times, "manual")
 	}
 	return strings.TrimSpace(s.Times + " on=" + strings.Join(s.On, ","))
+}
+
+func scheduleZone(s *v1.Schedule) string {
+	if s.Times == "" {
+		return cmp.Or(s.PartitionZone, "UTC")
+	}
+	return cmp.Or(s.Zone, "UTC")
+}
+
+// schedulePartitions describes the partitions that have succeeded. The schedule's reason counts the others.
+func schedulePartitions(s *v1.Schedule) string {
+	switch {
+	case s.PartitionBy == "":
+		return ""
+	case s.PartitionsSucceeded == 0:
+		return plural(0, s.PartitionBy)
+	}
+	return plural(int(s.PartitionsSucceeded), s.PartitionBy) + ", up to " + s.LatestPartition
 }
 
 func scheduleReason(s *v1.Schedule) string {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/builder"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/gomod"
@@ -50,6 +52,9 @@ want directory, which --update writes. The pipeline's real sinks are never writt
 An @llm step replays the responses recorded in testdata/NAME.answers.jsonl next to NAME.dsl and sends no
 requests. With --record, it calls the provider and writes that file.
 
+In a project, DIR includes its subdirectories, and the tables need not exist. A partitioned pipeline is tested
+with its first partition, unless the parameter partition is set.
+
 The exit status is 1 if an example or test case fails.`,
 		Example: `  runink test flights.dsl
   runink test . --param min_delay=20
@@ -62,13 +67,12 @@ The exit status is 1 if an example or test case fails.`,
 				return err
 			}
 			results := []exampleResult{}
-			err = forEachDSL(args, func(file string) error {
-				r, err := testFile(c, file, &f)
-				results = append(results, r...)
-				return err
-			})
-			if err != nil {
-				return err
+			for _, path := range args {
+				more, err := testPath(c, path, &f)
+				if err != nil {
+					return err
+				}
+				results = append(results, more...)
 			}
 			if f.update && !slices.ContainsFunc(results, func(r exampleResult) bool { return r.Case != "" }) {
 				return errs.E(errs.NotFound, "test", "no test cases to update").WithField("--update").
@@ -83,6 +87,7 @@ The exit status is 1 if an example or test case fails.`,
 		},
 	}
 	addOutputFlag(c)
+	addTargetFlag(c)
 	c.Flags().StringToStringVar(&f.params, "param", nil, "pipeline parameter, as name=value")
 	c.Flags().StringArrayVar(&f.secrets, "secret", nil, "secret value for the test cases, as PATH=@FILE (repeatable)")
 	c.Flags().BoolVar(&f.update, "update", false, "update the golden files instead of comparing with them")
@@ -132,20 +137,46 @@ func reportExamples(c *cobra.Command, results []exampleResult, show bool) error 
 	return nil
 }
 
-// testFile runs the examples of all scenarios in a file, and then their test cases.
-func testFile(c *cobra.Command, file string, f *testFlags) ([]exampleResult, error) {
-	ctx, stderr, params := c.Context(), c.ErrOrStderr(), f.params
-	r, err := compileFile(ctx, stderr, file)
-	if err != nil {
-		return nil, err
+// testPath tests a file, the files in a directory, or a part of a project.
+func testPath(c *cobra.Command, path string, f *testFlags) (results []exampleResult, _ error) {
+	if belongsToProject(path) {
+		return testProject(c, path, f)
 	}
+	err := forEachDSL([]string{path}, func(file string) error {
+		if err := useTarget(c, file, anyTarget); err != nil {
+			return err
+		}
+		r, err := compileFile(c.Context(), c.ErrOrStderr(), file)
+		if err != nil {
+			return err
+		}
+		more, err := testCompiled(c, file, r, f)
+		results = append(results, more...)
+		return err
+	})
+	return results, err
+}
+
+// paramsFor returns a copy of the parameters, with a partition if the pipeline needs one.
+func (f *testFlags) paramsFor(p *plan.Plan) map[string]string {
+	params := map[string]string{}
+	if p.Partitioned != nil {
+		params[plan.ParamPartition] = p.Partitioned.Since
+	}
+	maps.Copy(params, f.params)
+	return params
+}
+
+// testCompiled runs the examples of all scenarios in a file, and then their test cases.
+func testCompiled(c *cobra.Command, file string, r *compile.Result, f *testFlags) (_ []exampleResult, err error) {
+	ctx, stderr := c.Context(), c.ErrOrStderr()
 	var out []exampleResult
 	for i, p := range r.Plans {
 		if len(r.Examples[i]) == 0 {
 			continue
 		}
 		var results []local.ExampleResult
-		llmEnv := llmReplayEnv(r.Dir, p, f.record)
+		params, llmEnv := f.paramsFor(p), llmReplayEnv(r.Dir, p, f.record)
 		if p.Native {
 			results, err = runNativeExamples(ctx, stderr, p, r.Dir, filepath.Dir(file), params, llmEnv, r.Examples[i])
 		} else {

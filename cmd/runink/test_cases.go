@@ -16,7 +16,6 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/golden"
-	"github.com/runink/runink/pipeline/local"
 )
 
 // testCases runs the golden-file test cases of all scenarios in a file.
@@ -77,8 +76,7 @@ func errorWithHint(err error) string {
 }
 
 func runCase(c *cobra.Command, file, dir string, p *plan.Plan, tc *golden.Case, f *testFlags, secrets map[string][]byte) error {
-	params := map[string]string{}
-	maps.Copy(params, f.params)
+	params := f.paramsFor(p)
 	maps.Copy(params, tc.Params)
 	params, err := engine.Resolve(p, params)
 	if err != nil {
@@ -90,15 +88,6 @@ func runCase(c *cobra.Command, file, dir string, p *plan.Plan, tc *golden.Case, 
 			return err
 		}
 	}
-	displayDir, llmEnv := filepath.Dir(file), llmReplayEnv(dir, p, f.record)
-	files, err := local.Paths(p.WithBaseDir(displayDir), dir, params, inputs)
-	if err != nil {
-		return err
-	}
-	if p.Native {
-		_, err = localProgram(c, p, dir, displayDir, params, inputs, files, secrets, llmEnv, nil, local.StreamOptions{})
-	} else {
-		_, err = localEngine(c, p.WithBaseDir(displayDir), dir, params, inputs, secrets, llmEnv, nil, nil, local.StreamOptions{})
-	}
+	_, err = runBatch(c, localBatch{plan: p, file: file, dir: dir, params: params, inputs: inputs, secrets: secrets, llmEnv: llmReplayEnv(dir, p, f.record)})
 	return err
 }

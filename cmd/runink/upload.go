@@ -26,6 +26,7 @@ type uploader struct {
 	herd        string
 	out         io.Writer
 	interactive bool // out is a terminal, so progress can be redrawn in place
+	isDryRun    bool // only compute the digests
 }
 
 // Upload chunk size, retry limit and progress timing.
@@ -54,6 +55,9 @@ func (u *uploader) file(ctx context.Context, label, path string) (string, int64,
 		return "", 0, errs.E(errs.Invalid, op, "%w", err).WithField(label)
 	}
 	digest := "sha256:" + hex.EncodeToString(sum.Sum(nil))
+	if u.isDryRun {
+		return digest, n, nil
+	}
 	c := v1.NewArtifactServiceClient(u.api)
 	p := &progress{u: u, label: label, size: n, started: time.Now()}
 	defer p.end()
