@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,7 +35,7 @@ same digest. The bundle is the only file written to your directory.`,
 			if err := useTarget(c, args[0], anyTarget); err != nil {
 				return err
 			}
-			b, err := buildBundle(withAnyTables(withPlanLimit(c, nil), c), c.ErrOrStderr(), args[0], scenario, out, archs)
+			b, err := buildBundle(withUpstreamTables(withPlanLimit(c, nil), c, args[0]), c.ErrOrStderr(), args[0], scenario, out, archs)
 			if err != nil {
 				return err
 			}
@@ -86,16 +87,20 @@ func buildBundle(ctx context.Context, stderr io.Writer, file, scenario, out stri
 // buildPlan writes the bundle of one of r's plans.
 func buildPlan(ctx context.Context, stderr io.Writer, r *compile.Result, p *plan.Plan, out string, archs []string) (*builtBundle, error) {
 	recordOrigins(ctx, stderr, p, nil)
-	return writeBundle(ctx, p, r.Dir, out, archs)
+	return writeBundleWithFiles(ctx, p, r.Dir, r.Files, out, archs)
 }
 
 // writeBundle writes the bundle of a plan that was compiled in dir.
 func writeBundle(ctx context.Context, p *plan.Plan, dir, out string, archs []string) (*builtBundle, error) {
+	return writeBundleWithFiles(ctx, p, dir, os.DirFS(dir), out, archs)
+}
+
+func writeBundleWithFiles(ctx context.Context, p *plan.Plan, dir string, stepFiles fs.FS, out string, archs []string) (*builtBundle, error) {
 	cache, err := gomod.DefaultCache()
 	if err != nil {
 		return nil, errs.Wrap("build", err)
 	}
-	digest, err := builder.Bundle(ctx, p, dir, cache, out, archs...)
+	digest, err := builder.BundleWithFiles(ctx, p, dir, stepFiles, cache, out, archs...)
 	if err != nil {
 		return nil, err
 	}

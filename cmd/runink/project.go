@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -67,6 +68,13 @@ func projectRootOf(path string) string {
 func isDirectory(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
+}
+
+// withUpstreamTables is withAnyTables for a file that may belong to a project.
+func withUpstreamTables(ctx context.Context, c *cobra.Command, file string) context.Context {
+	return compile.WithTableCatalog(ctx, func(local compile.TableCatalog) compile.TableCatalog {
+		return project.Upstream(filepath.Dir(file), localThenClusterTables{local, clusterTables{c: c}})
+	})
 }
 
 // isProjectDir reports whether path is the directory of a project, or one below it.
@@ -228,11 +236,16 @@ func (o *openedProject) dialTarget(c *cobra.Command) (*apiclient.Client, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := checkAdmission(c.Context(), api, o.Target.Herd, &plan.Plan{}); err != nil {
-		api.Close()
-		return nil, err
+	_, err = v1.NewHerdServiceClient(api).Get(c.Context(), &v1.GetHerdRequest{Name: o.Target.Herd})
+	if err == nil {
+		return api, nil
 	}
-	return api, nil
+	api.Close()
+	if errors.Is(err, errs.NotFound) {
+		return nil, errs.E(errs.NotFound, c.CommandPath(), "herd %q of target %s not found", o.Target.Herd, o.Target.Name).At(o.shownFile()).
+			WithHint("check the cluster with `runink context list`; an operator can create the herd with `runink herd put %s`", o.Target.Herd)
+	}
+	return nil, err
 }
 
 // rejectFlags refuses the flags that apply only to a single pipeline.

@@ -18,8 +18,10 @@ import (
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/lang/projectroot"
 )
 
 // watchInterval is how often --watch compares the files. Unlike inotify, polling by name also works after an editor
@@ -87,7 +89,20 @@ func findCode(file string) *pipelineCode {
 	code, beforeRead := &pipelineCode{files: []string{file}}, fileVersions{}
 	beforeRead.add(file)
 	dir, usesGo := filepath.Dir(file), false
-	add := func(name string) { code.files = append(code.files, filepath.Join(dir, name)) }
+	src, _ := os.ReadFile(file) // The run reports the error.
+	parsed := lang.Parse(file, src, &lang.Diagnostics{})
+	root := projectroot.Find(dir)
+	if root != "" {
+		code.files = append(code.files, filepath.Join(root, projectroot.FileName))
+	}
+	used := compile.UsedFolders(parsed, dir, root)
+	add := func(name string) {
+		if alias, rest, _ := strings.Cut(name, "/"); used[alias] != "" {
+			code.files = append(code.files, filepath.Join(used[alias], rest))
+		} else {
+			code.files = append(code.files, filepath.Join(dir, name))
+		}
+	}
 	addContract := func(a *lang.Arg) {
 		if a != nil {
 			name, _, _ := strings.Cut(a.Value.Text, "#")
@@ -95,8 +110,7 @@ func findCode(file string) *pipelineCode {
 			usesGo = usesGo || graph.IsGoName(name[strings.LastIndexByte(name, '.')+1:])
 		}
 	}
-	src, _ := os.ReadFile(file) // The run reports the error.
-	for _, sc := range lang.Parse(file, src, &lang.Diagnostics{}).Scenarios {
+	for _, sc := range parsed.Scenarios {
 		for _, b := range sc.Blocks {
 			for _, m := range b.Mod("contract") {
 				addContract(m.Positional(0))
@@ -119,6 +133,7 @@ func findCode(file string) *pipelineCode {
 	if usesGo {
 		add("go.mod")
 		code.goDirs = append(goDirsBelow(dir), dir, filepath.Join(dir, "contracts"))
+		code.goDirs = slices.AppendSeq(code.goDirs, maps.Values(used))
 	}
 	code.initial = code.versions()
 	maps.Copy(code.initial, beforeRead)

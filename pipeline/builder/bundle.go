@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -22,6 +23,11 @@ import (
 //
 // Errors: those of Program, and file system errors.
 func Bundle(ctx context.Context, p *plan.Plan, dir, cache, path string, archs ...string) (digest string, err error) {
+	return BundleWithFiles(ctx, p, dir, os.DirFS(dir), cache, path, archs...)
+}
+
+// BundleWithFiles is like Bundle, but takes the files of external steps from stepFiles.
+func BundleWithFiles(ctx context.Context, p *plan.Plan, dir string, stepFiles fs.FS, cache, path string, archs ...string) (digest string, err error) {
 	const op = "build bundle"
 	if archs = slices.Compact(slices.Sorted(slices.Values(archs))); len(archs) == 0 {
 		archs = []string{runtime.GOARCH}
@@ -30,7 +36,7 @@ func Bundle(ctx context.Context, p *plan.Plan, dir, cache, path string, archs ..
 		return "", errs.Wrap(op, err)
 	}
 	p.SetArchs(archs)
-	c := &bundle.Contents{Plan: p, Files: os.DirFS(dir)}
+	c := &bundle.Contents{Plan: p, Files: stepFiles}
 	for _, a := range archs {
 		archConnectors, err := connectors(p, cache, a)
 		if err != nil {

@@ -43,6 +43,12 @@ func WithTarget(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, targetKey{}, name)
 }
 
+// TargetOf returns the name that was passed to WithTarget, or "".
+func TargetOf(ctx context.Context) string {
+	name, _ := ctx.Value(targetKey{}).(string)
+	return name
+}
+
 // ErrWriterFailed is what a TableCatalog returns for a table whose columns are unknown, because its writer does not compile. The
 // reader then gets a diagnostic with lang.CodeWriterFailed.
 var ErrWriterFailed = errors.New("the pipeline that writes it has errors")
@@ -63,8 +69,7 @@ func findMember(ctx context.Context, dir string) (*Member, error) {
 		first.Pos.File = filepath.Join(root, first.Pos.File)
 		return nil, errs.E(errs.Invalid, "read project", "%s", first.Message).At(lang.FormatPos(first.Pos)).WithHint("%s", first.Hint)
 	}
-	name, _ := ctx.Value(targetKey{}).(string)
-	target, err := file.Target(name)
+	target, err := file.Target(TargetOf(ctx))
 	return &Member{Project: file, Target: target}, err
 }
 

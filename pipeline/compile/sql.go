@@ -38,6 +38,7 @@ type expansion struct {
 	sources int
 	tables  map[string]*logical.Table
 	blocks  map[string]*graph.Block // by Table.Stream
+	aliases []*tableAlias
 
 	differences []difference
 	lineStarts  []int // of text, once pos has been called
@@ -55,7 +56,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 			b.Flow = &plan.Flow{}
 		}
 	}()
-	if !x.checkAnnotations() || !x.load() {
+	if !x.checkAnnotations() || !x.parseAliases() || !x.load() {
 		return
 	}
 	x.warnOfQuotedParams()
@@ -70,7 +71,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 			x.proposeDecimals()
 		}
 	}
-	if err != nil || !x.checkOptionsApply(steps) {
+	if err != nil || !x.checkAliasesUsed() || !x.checkOptionsApply(steps) {
 		return
 	}
 	x.dropUnreadSources(steps)
@@ -108,8 +109,8 @@ func (x *expansion) checkAnnotations() (ok bool) {
 	s, head := x.s, x.written.Head
 	ok = !head.Broken()
 	for _, a := range head.Args {
-		if a.Key != "" && (a.Column || !slices.Contains([]string{"name", "file", "on_error", "ttl", "refresh"}, a.Key)) {
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "a SQL step has no key %q", a.Key).WithHint("the valid keys are name, file, on_error, ttl and refresh; the query names the streams that it reads")
+		if a.Key != "" && (a.Column || !slices.Contains([]string{"name", "file", "tables", "on_error", "ttl", "refresh"}, a.Key)) {
+			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "a SQL step has no key %q", a.Key).WithHint("the valid keys are name, file, tables, on_error, ttl and refresh; the query names the streams that it reads")
 			ok = false
 		}
 	}
@@ -157,14 +158,14 @@ func (x *expansion) load() bool {
 	case s.query != nil:
 		x.text = s.query.Text
 	default:
-		text, err := readQuery(filepath.Join(s.dir, file.Value.Text))
+		text, err := readQuery(s.folders.path(file.Value.Text))
 		if err != nil {
 			s.Diags.Add(lang.CodeValue, file.Value.Pos, file.Value.Width(), "cannot read the query: %v", err).WithHint("specify a path relative to the .dsl file")
 			return false
 		}
 		x.text = string(text)
 	}
-	x.text, x.start = strings.TrimPrefix(x.text, "\ufeff"), plan.Pos{File: file.Value.Text, Line: 1, Col: 1}
+	x.text, x.start = strings.TrimPrefix(x.text, "\ufeff"), plan.Pos{File: s.folders.shown(file.Value.Text), Line: 1, Col: 1}
 	if s.queryFiles == nil {
 		s.queryFiles = map[string][]byte{}
 	}

@@ -28,8 +28,16 @@ func (x *expansion) ownTableNames() []string {
 	return x.s.streamsAbove(x.b)
 }
 
-// Table implements sql.Catalog. Files and streams take precedence over managed tables, so a new table changes no query.
+// Table implements sql.Catalog.
 func (x *expansion) Table(name string, at int) (*logical.Table, error) {
+	if alias := x.aliasNamed(name); alias != nil {
+		return x.aliasedTable(alias, at)
+	}
+	return x.tableNamed(name, at)
+}
+
+// tableNamed lets files and streams take precedence over managed tables, so that a new table changes no query.
+func (x *expansion) tableNamed(name string, at int) (*logical.Table, error) {
 	if t, err := x.ownTable(name, at); t != nil || err != nil {
 		return t, err
 	}

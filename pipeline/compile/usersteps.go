@@ -125,6 +125,7 @@ func (s *scenario) parseKeyedStep(b *graph.Block) {
 // resolveExternalStep type-checks a Python step or an exec step.
 func (s *scenario) resolveExternalStep(b *graph.Block) {
 	maps.Copy(s.stepFiles, external.Parse(s.Graph, b, s.dir))
+	s.locateScript(b.Step.External)
 	b.Step.External.LogicalTypes = s.Language.KeepsDeclaredTypes
 	b.Failures = append(b.Failures, graph.Failure{Port: "rejected", Kinds: []string{"step", "contract"}})
 	for _, m := range b.AST.Mod("contract") {

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/project"
 	"github.com/runink/runink/pipeline/sql/sqltext"
 )
 
@@ -82,7 +83,10 @@ func (a *analysis) compile(ctx context.Context) (err error) {
 			return a.compileStatements(ctx)
 		}
 	}
-	r, err := compile.Source(ctx, filepath.Dir(path), filepath.Base(path), []byte(text))
+	withUpstream := compile.WithTableCatalog(ctx, func(local compile.TableCatalog) compile.TableCatalog {
+		return project.Upstream(filepath.Dir(path), local)
+	})
+	r, err := compile.Source(withUpstream, filepath.Dir(path), filepath.Base(path), []byte(text))
 	if err != nil {
 		return err
 	}

@@ -155,6 +155,10 @@ func (c *compiler) Find(ctx context.Context, herd, name string, version int) (ta
 	if writer := c.require(name); writer == nil || version != 0 && c.exists[name] {
 		return c.Existing.Find(ctx, herd, name, version)
 	}
+	return c.writtenTable(name)
+}
+
+func (c *compiler) writtenTable(name string) (table.Info, error) {
 	info, ok := c.written[name]
 	if !ok {
 		return info, compile.ErrWriterFailed
@@ -197,9 +201,9 @@ func (c *compiler) afterWrite(x *Pipeline, sink *plan.Block, rows table.Schema) 
 	if err == nil {
 		return table.Info{Schema: extended, Rows: old.Rows}
 	}
-	if c.ChecksWrites {
+	if c.ChecksWrites { // The pipeline itself is valid, so a plan can still show what its change breaks.
 		at := x.sinkOf(name)
-		c.Report(x, at.Pos, at.Width, "cannot %v", err).WithHint("%s", errs.HintOf(err))
+		c.addDiagnostic(x, at.Pos, at.Width, "cannot %v", err).WithHint("%s", errs.HintOf(err))
 	}
 	return table.Info{Schema: rows, Rows: old.Rows}
 }

@@ -108,6 +108,10 @@ func (p *Project) addFile(path string) error {
 // Report adds an error of a pipeline. at is relative to the directory of its file, as in its plan.
 func (p *Project) Report(x *Pipeline, at plan.Pos, width int, format string, args ...any) *lang.Diagnostic {
 	x.HasErrors = true
+	return p.addDiagnostic(x, at, width, format, args...)
+}
+
+func (p *Project) addDiagnostic(x *Pipeline, at plan.Pos, width int, format string, args ...any) *lang.Diagnostic {
 	p.Diags.AddSource(x.Path, []byte(lang.NormalizeSource(x.source)))
 	return p.Diags.Add(lang.CodeProject, x.position(at), width, format, args...)
 }

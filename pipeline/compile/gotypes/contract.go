@@ -23,28 +23,21 @@ func (w *Loader) LookupContract(v lang.Value) *graph.Schema {
 			WithHint(`write "contracts.T", where T is a struct in ./contracts`)
 		return nil
 	}
-	if pkgName != "contracts" {
-		w.diags.Add(lang.CodeContract, v.At(0), len(pkgName), "unknown package %q", pkgName).
-			WithHint("put contracts in ./contracts; @use for other packages is not implemented yet")
-		return nil
-	}
-	pkg := w.load("contracts")
-	if pkg.types == nil || pkg.err != nil {
-		w.diags.Add(lang.CodeContract, v.At(0), len(v.Text), "contract %s: %v", v.Text, pkg.err).
-			WithHint("create a contracts directory next to the .dsl file, and declare type %s struct in it", typeName)
+	pkg := w.contractPackage(pkgName, typeName, v)
+	if pkg == nil {
 		return nil
 	}
 	obj := pkg.types.Scope().Lookup(typeName)
 	tn, ok := obj.(*types.TypeName)
 	if !ok {
-		d := w.diags.Add(lang.CodeContract, v.At(len(pkgName)+1), len(typeName), "package contracts has no type %s", typeName)
+		d := w.diags.Add(lang.CodeContract, v.At(len(pkgName)+1), len(typeName), "package %s has no type %s", pkgName, typeName)
 		d.WithHint("%s", cmp.Or(lang.DidYouMean(typeName, exportedTypes(pkg.types)), "its types are: "+strings.Join(exportedTypes(pkg.types), ", ")))
 		return nil
 	}
 	n, ok := types.Unalias(tn.Type()).(*types.Named)
 	if !ok || n.TypeParams() != nil || !tn.Exported() {
 		w.diags.Add(lang.CodeContract, v.At(len(pkgName)+1), len(typeName), "%s is not an exported struct", v.Text).
-			WithHint("declare type %s struct { … } in ./contracts, with a name that starts with an upper-case letter", typeName)
+			WithHint("declare type %s struct { … } in ./%s, with a name that starts with an upper-case letter", typeName, pkg.rel)
 		return nil
 	}
 	if n.Underlying() == types.Typ[types.Invalid] {
@@ -53,6 +46,20 @@ func (w *Loader) LookupContract(v lang.Value) *graph.Schema {
 	sc := w.fromStruct(n)
 	sc.Contract = true
 	return sc
+}
+
+// contractPackage returns nil after an error has been reported.
+func (w *Loader) contractPackage(pkgName, typeName string, v lang.Value) *goPackage {
+	if _, isUsed := w.used[pkgName]; isUsed || pkgName != "contracts" {
+		return w.loadUsed(pkgName, v, lang.CodeContract)
+	}
+	pkg := w.load("contracts")
+	if pkg.types == nil || pkg.err != nil {
+		w.diags.Add(lang.CodeContract, v.At(0), len(v.Text), "contract %s: %v", v.Text, pkg.err).
+			WithHint("create a contracts directory next to the .dsl file, and declare type %s struct in it", typeName)
+		return nil
+	}
+	return pkg
 }
 
 // Contract returns the columns of the named struct in the Go package in dir. An empty name selects the package's

@@ -25,14 +25,12 @@ const stepSignatures = "func(In) (Out, error), func(*In, *Out) error, func(In) b
 // reports the reason and returns nil. builtins lists the names of the built-in steps, for hints.
 func (w *Loader) Bind(head *lang.Annotation, builtins []string) *graph.Binding {
 	arg := head.Positional(0)
-	name := arg.Value.Text
-	pkg := w.load(".")
-	at := arg.Value.At(0)
-	if pkg.types == nil || pkg.err != nil {
-		w.diags.Add(lang.CodeStep, at, len(name), "%s is a Go step, but the directory of the .dsl file has no Go package", name).
-			WithHint("define func %s in a .go file in that directory, or use a built-in step: %s", name, strings.Join(builtins, ", "))
+	pkg, name := w.stepPackage(arg.Value, builtins)
+	if pkg == nil {
 		return nil
 	}
+	pkg.hasSteps = true
+	at := arg.Value.At(len(arg.Value.Text) - len(name))
 	obj := pkg.types.Scope().Lookup(name)
 	if obj == nil && pkg.hasSyntaxError {
 		return nil // it may be declared in code that failed to parse
@@ -45,7 +43,7 @@ func (w *Loader) Bind(head *lang.Annotation, builtins []string) *graph.Binding {
 				return nil
 			}
 		}
-		d.WithHint("%s", cmp.Or(lang.DidYouMean(name, append(w.StepNames(), builtins...)), "a capitalized name refers to a Go function in the directory of the .dsl file; the built-in steps are lower case: "+strings.Join(builtins, ", ")))
+		d.WithHint("%s", cmp.Or(lang.DidYouMean(name, append(pkg.stepNames(), builtins...)), "a capitalized name refers to a Go function in the directory of the .dsl file; the built-in steps are lower case: "+strings.Join(builtins, ", ")))
 		return nil
 	}
 	fn, ok := obj.(*types.Func)
@@ -250,10 +248,13 @@ func (w *Loader) StepNames() []string {
 	if pkg == nil || pkg.types == nil {
 		return nil
 	}
-	p := pkg.types
+	return pkg.stepNames()
+}
+
+func (p *goPackage) stepNames() []string {
 	var out []string
-	for _, n := range p.Scope().Names() {
-		if _, ok := p.Scope().Lookup(n).(*types.Func); ok && graph.IsGoName(n) {
+	for _, n := range p.types.Scope().Names() {
+		if _, ok := p.types.Scope().Lookup(n).(*types.Func); ok && graph.IsGoName(n) {
 			out = append(out, n)
 		}
 	}

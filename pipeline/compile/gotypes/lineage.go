@@ -14,6 +14,9 @@ func (w *Loader) TraceLineage(b *graph.Block) {
 		return
 	}
 	pkg := w.packages["."]
+	if rel, isUsed := w.usedWithPath(b.Step.GoPkg); isUsed {
+		pkg = w.packages[rel]
+	}
 	var decl *ast.FuncDecl
 	for _, f := range pkg.files {
 		for _, d := range f.Decls {

@@ -3,7 +3,6 @@ package gotypes
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"go/ast"
@@ -12,17 +11,14 @@ import (
 	"go/scanner"
 	"go/token"
 	"go/types"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"sort"
-	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/mod/modfile"
 	"golang.org/x/tools/go/gcexportdata"
@@ -47,6 +43,7 @@ type Loader struct {
 
 	fset           *token.FileSet
 	packages       map[string]*goPackage // packages checked from source, by directory relative to dir
+	used           map[string]*Package   // by alias; nil if its @use has an error
 	imported       map[string]*types.Package
 	exports        map[string]string        // export data file, by import path
 	missingReasons map[string]string        // reason why there is no export data, by import path
@@ -67,6 +64,7 @@ type goPackage struct {
 	info           *types.Info
 	sources        map[string][]byte // by file name, relative to the .dsl file's directory
 	errs           []error           // errors in the package, with their positions
+	hasSteps       bool              // a step of the .dsl file refers to the package
 	hasSyntaxError bool              // a file failed to parse, so some declarations may be missing
 	err            error             // set if the package could not be loaded at all
 }
@@ -74,7 +72,7 @@ type goPackage struct {
 // NewLoader returns a loader for the .dsl file in dir. hasGoSteps is true if any step in the file is written in Go.
 func NewLoader(ctx context.Context, dir string, hasGoSteps bool, diags *lang.Diagnostics) *Loader {
 	w := &Loader{
-		ctx: ctx, dir: dir, hasGoSteps: hasGoSteps, diags: diags, fset: token.NewFileSet(),
+		ctx: ctx, dir: dir, hasGoSteps: hasGoSteps, diags: diags, fset: token.NewFileSet(), used: map[string]*Package{},
 		packages: map[string]*goPackage{}, imported: map[string]*types.Package{}, exports: map[string]string{}, missingReasons: map[string]string{}, schemas: map[string]*graph.Schema{},
 	}
 	modDir, text := findModule(dir)
@@ -98,6 +96,9 @@ func findModule(dir string) (string, []byte) {
 // importPath returns the import path of directory rel, which is relative to the .dsl file's directory. Without a
 // go.mod it returns rel, which is enough for type checking but not for building.
 func (w *Loader) importPath(rel string) string {
+	if used := w.usedAt(rel); used != nil && used.ImportPath != "" {
+		return used.ImportPath
+	}
 	if w.modPath == "" {
 		return rel
 	}
@@ -116,11 +117,15 @@ func (w *Loader) load(rel string) *goPackage {
 	}
 	p := &goPackage{path: w.importPath(rel), rel: rel, sources: map[string][]byte{}}
 	w.packages[rel] = p
-	if info, err := os.Stat(filepath.Join(w.dir, rel)); err != nil || !info.IsDir() {
+	dir := filepath.Join(w.dir, rel)
+	if used := w.usedAt(rel); used != nil {
+		dir = used.Dir
+	}
+	if !isDir(dir) {
 		p.err = fmt.Errorf("directory ./%s not found", rel)
 		return p
 	}
-	bp, err := build.Default.ImportDir(filepath.Join(w.dir, rel), 0)
+	bp, err := build.Default.ImportDir(dir, 0)
 	if err != nil {
 		if _, ok := errors.AsType[*build.NoGoError](err); ok {
 			p.err = fmt.Errorf("no Go package in ./%s", rel)
@@ -138,7 +143,7 @@ func (w *Loader) load(rel string) *goPackage {
 		if p.sources[displayName] != nil {
 			continue
 		}
-		src, err := os.ReadFile(filepath.Join(w.dir, rel, name))
+		src, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			p.errs = append(p.errs, err)
 			continue
@@ -155,6 +160,11 @@ func (w *Loader) load(rel string) *goPackage {
 	}
 	w.check(p)
 	return p
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
 
 func (w *Loader) check(p *goPackage) {
@@ -189,8 +199,8 @@ const initModuleHint = "run go mod init PATH in the directory of the .dsl file, 
 // is required.
 var contractImports = map[string]bool{"time": true}
 
-// prepareImports locates export data for the package's imports. The module's contracts package is loaded from source
-// instead, because the .dsl file can refer to it.
+// prepareImports locates export data for the package's imports. The module's contracts package and the folders of
+// @use are loaded from source instead, because the .dsl file can refer to them.
 func (w *Loader) prepareImports(p *goPackage) {
 	var unresolved []string
 	needsToolchain := w.hasGoSteps
@@ -198,6 +208,10 @@ func (w *Loader) prepareImports(p *goPackage) {
 		for _, im := range f.Imports {
 			importPath := strings.Trim(im.Path.Value, "\"`")
 			if rel, ok := w.localDir(importPath); ok && rel == "contracts" {
+				w.load(rel)
+				continue
+			}
+			if rel, ok := w.usedWithPath(importPath); ok {
 				w.load(rel)
 				continue
 			}
@@ -241,118 +255,6 @@ func (w *Loader) syntheticTime() *types.Package {
 	return t
 }
 
-// listExports runs go list to get the export data of the given packages and all their dependencies.
-func (w *Loader) listExports(paths []string) {
-	args := append([]string{"list", "-e", "-export", "-deps", "-json=ImportPath,Export,Error"}, gomod.CompileFlags()...)
-	// An early interrupt makes the go command leave its temporary directory behind, so give it one that we remove.
-	tmp, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "runink-check-")
-	if err != nil {
-		w.listErr = fmt.Errorf("cannot create a temporary directory; check TMPDIR and GOTMPDIR: %w", err)
-		return
-	}
-	defer os.RemoveAll(tmp)
-	env := append(os.Environ(), "CGO_ENABLED=0", "GOTMPDIR="+tmp)
-	if w.modDir != "" {
-		modfile, err := w.writeModfileWithSDK()
-		if err != nil {
-			w.listErr = err
-			return
-		}
-		defer os.RemoveAll(filepath.Dir(modfile))
-		// Override GOFLAGS with read-only mode, so that a module missing from go.mod is reported instead of
-		// downloaded.
-		args = append(args, "-modfile="+modfile, "-mod=readonly")
-		env = append(env, "GOWORK=off")
-	}
-	cmd := exec.CommandContext(w.ctx, "go", append(args, paths...)...)
-	cmd.Dir, cmd.Env = w.dir, env
-	// The go command waits for its compilers if it is interrupted, but not if it is killed.
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = 10 * time.Second
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		w.listErr = fmt.Errorf("go list: %w: %s", err, firstLine(stderr.String()))
-	}
-	dec := json.NewDecoder(bytes.NewReader(out))
-	for {
-		var p struct {
-			ImportPath, Export string
-			Error              *struct{ Err string }
-		}
-		if err := dec.Decode(&p); err != nil {
-			if err != io.EOF && w.listErr == nil {
-				w.listErr = fmt.Errorf("go list: %w", err)
-			}
-			return
-		}
-		if p.Export != "" {
-			w.exports[p.ImportPath] = p.Export
-		}
-		if p.Error != nil && w.missingReasons[p.ImportPath] == "" {
-			w.missingReasons[p.ImportPath] = w.missingReason(p.ImportPath, p.Error.Err)
-		}
-	}
-}
-
-// reasonDoesNotCompile is the import failure reason for a package whose own errors are reported separately, with
-// their positions.
-const reasonDoesNotCompile = "it does not compile"
-
-// compilerError matches an error line from the Go compiler: file, line, column and message.
-var compilerError = regexp.MustCompile(`(?m)^(\S.*\.go):(\d{1,9}):(\d{1,9}): (.*)$`)
-
-// missingReason explains why the go command returned no export data for a package. Compiler errors in that package
-// are added as diagnostics at their own positions.
-func (w *Loader) missingReason(importPath, goOutput string) string {
-	matches := compilerError.FindAllStringSubmatch(goOutput, -1)
-	for _, m := range matches {
-		file := filepath.ToSlash(m[1])
-		if src, err := os.ReadFile(filepath.Join(w.dir, m[1])); err == nil {
-			w.diags.AddSource(file, src)
-		}
-		line, _ := strconv.Atoi(m[2]) // cannot fail: the pattern allows at most nine digits
-		col, _ := strconv.Atoi(m[3])
-		w.diags.Add(lang.CodeGo, plan.Pos{File: file, Line: line, Col: col}, 1, "%s", m[4]).WithHint("%s", w.goHint(m[4]))
-	}
-	relDir, inModule := strings.CutPrefix(importPath, w.modPath+"/")
-	switch {
-	case len(matches) > 0:
-		return reasonDoesNotCompile
-	case !strings.HasSuffix(goOutput, "disabled by -mod=readonly"):
-		return strings.Join(strings.Fields(goOutput), " ") // keep all lines, because the later ones contain the command to run
-	case inModule && w.modPath != "":
-		return "this module has no package in directory " + relDir
-	}
-	return "no module in go.mod provides it; to add one: go get " + importPath // omit the go command's text about -mod=readonly, because the user did not set that flag
-}
-
-// writeModfileWithSDK writes a copy of the user's go.mod that uses the SDK embedded in this binary, as a build does.
-// The copy is placed in a new temporary directory, and its path is returned.
-func (w *Loader) writeModfileWithSDK() (string, error) {
-	cache, err := gomod.DefaultCache()
-	if err != nil {
-		return "", err
-	}
-	cacheError := func(err error) error {
-		return errs.E(errs.Invalid, "", "cannot write to the cache directory: %w", err).WithHint("set XDG_CACHE_HOME to a writable directory")
-	}
-	src, err := gomod.Unpack(cache)
-	if err != nil {
-		return "", cacheError(err)
-	}
-	tmp, err := os.MkdirTemp(cache, "check-")
-	if err != nil {
-		return "", cacheError(err)
-	}
-	modfile, err := gomod.Write(tmp, w.modDir, src, false)
-	if err != nil {
-		os.RemoveAll(tmp)
-	}
-	return modfile, err
-}
-
 func (w *Loader) importPackage(importPath string) (*types.Package, error) {
 	if importPath == "unsafe" {
 		return types.Unsafe, nil
@@ -393,8 +295,7 @@ func (w *Loader) ReportErrors() {
 		rels = append(rels, r)
 	}
 	sort.Strings(rels)
-	stepPackage := w.packages["."]
-	noModule := w.hasGoSteps && w.modDir == "" && stepPackage != nil && stepPackage.types != nil && w.listErr == nil
+	noModule := w.modDir == "" && w.listErr == nil && slices.ContainsFunc(rels, func(r string) bool { return w.packages[r].hasSteps })
 	for _, r := range rels {
 		p := w.packages[r]
 		for _, err := range p.errs {
@@ -403,7 +304,7 @@ func (w *Loader) ReportErrors() {
 			}
 			w.reportGoError(p, err)
 		}
-		if p.types != nil && p.types.Name() == "main" && r == "." {
+		if p.types != nil && p.types.Name() == "main" && p.hasSteps {
 			pos := w.pos(p.files[0].Name.Pos())
 			w.diags.Add(lang.CodeGo, pos, 4, "the pipeline's package cannot be named main, because a main package cannot be imported").
 				WithHint("rename the package; a pipeline does not need a func main")
@@ -487,8 +388,15 @@ func firstLine(s string) string {
 	return s
 }
 
-// StepsHaveErrors reports whether the pipeline's package has errors. Bind must have been called.
-func (w *Loader) StepsHaveErrors() bool { return len(w.packages["."].errs) > 0 }
+// StepsHaveErrors reports whether the package of any step that has been bound has errors.
+func (w *Loader) StepsHaveErrors() bool {
+	for _, p := range w.packages {
+		if p.hasSteps && len(p.errs) > 0 {
+			return true
+		}
+	}
+	return false
+}
 
 // Sources returns the contents of all loaded Go files, by name relative to the directory of the .dsl file. The caller
 // may add to the map.

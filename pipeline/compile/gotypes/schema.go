@@ -33,6 +33,11 @@ func (w *Loader) fromStruct(n *types.Named) *graph.Schema {
 	if obj.Pkg() != nil {
 		s.Name = obj.Pkg().Name() + "." + obj.Name()
 	}
+	for _, other := range w.schemas {
+		if other.Name == s.Name { // Two packages have the same name, and the plan finds schemas by theirs.
+			s.Name = goType
+		}
+	}
 	w.schemas[goType] = s
 	st, ok := n.Underlying().(*types.Struct)
 	if !ok {

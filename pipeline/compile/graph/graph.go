@@ -1,6 +1,8 @@
 package graph
 
 import (
+	"io/fs"
+
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/lang"
 )
@@ -14,6 +16,8 @@ type Graph struct {
 	ChangesAsRows bool
 	// PlanLimit is the newest plan version that the cluster runs, or 0 for no limit.
 	PlanLimit int
+	// Files is the directory of the .dsl file, with the folders of @use in it.
+	Files fs.FS
 
 	Blocks []*Block // in file order, including the blocks that the compiler inserts
 	ByName map[string]*Block

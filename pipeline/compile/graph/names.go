@@ -25,8 +25,19 @@ func (g *Graph) ReportAmbiguousName(pos plan.Pos, name string) bool {
 	return true
 }
 
-// IsGoName reports whether s starts with an upper-case letter, as the name of a Go step does, and is not a Python file.
-func IsGoName(s string) bool { return s != "" && 'A' <= s[0] && s[0] <= 'Z' && !IsExternalName(s) }
+// IsGoName reports whether s starts with an upper-case letter, as the name of a Go step does, and is not a Python file. The
+// name may follow the qualifier of a @use.
+func IsGoName(s string) bool {
+	name := withoutQualifier(s)
+	return name != "" && 'A' <= name[0] && name[0] <= 'Z' && !IsExternalName(s)
+}
+
+func withoutQualifier(s string) string {
+	if qualifier, name, ok := strings.Cut(s, "."); ok && IsIdent(qualifier) && IsIdent(name) {
+		return name
+	}
+	return s
+}
 
 // IsExternalName reports whether the first argument of @step is "exec" or has the form "FILE.py:NAME".
 func IsExternalName(s string) bool {
@@ -38,6 +49,9 @@ func IsExternalName(s string) bool {
 func DefaultStepName(s string) string {
 	if _, target, ok := strings.Cut(s, ".py:"); ok {
 		return target
+	}
+	if IsGoName(s) {
+		return withoutQualifier(s)
 	}
 	return s
 }

@@ -1,4 +1,4 @@
-@module("bronze") @use("example.com/x", as="x")
+@module("bronze")
 Feature: later
 
   Scenario: things that are not built
