@@ -199,6 +199,9 @@ func adaptSource(b *plan.Block, input string) {
 	}
 	readOptions.Compression, readOptions.Unpack = "", readOptions.Unpack || formats.IsPacked(input) // compression is detected from the first bytes
 	b.ReadOptions = &readOptions
+	if b.ManagedTable() != "" { // A table can only consist of Parquet files.
+		b.URI, b.TableVersion = "file://"+filepath.Base(input), 0
+	}
 }
 
 // outputFileName returns the file name for an output block of a plan that Plan returned.
