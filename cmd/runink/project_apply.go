@@ -110,7 +110,11 @@ func planProject(c *cobra.Command, dir string, archs []string) error {
 	diagnosed := d.report(c)
 	err = emit(c, changes, func(w io.Writer) {
 		printProjectChanges(w, changes.Changes)
-		fmt.Fprintf(w, "%s; %s\n", describeProject(d.current), countChanges(changes.Changes))
+		summary := countChanges(changes.Changes)
+		if diagnosed != nil {
+			summary = "the errors above must be corrected first"
+		}
+		fmt.Fprintf(w, "%s; %s\n", describeProject(d.current), summary)
 	})
 	return cmp.Or(err, diagnosed, firstConflict(changes.Changes))
 }

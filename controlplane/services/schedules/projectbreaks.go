@@ -73,10 +73,15 @@ func sourceColumns(p *plan.Plan, of tableColumn) (found []plan.ColumnRef) {
 		if b.Kind != plan.KindSource || b.ManagedTable() != of.table || b.TableVersion != 0 {
 			continue
 		}
+		var expected []string
 		for _, f := range p.Schemas[b.Out].Fields {
-			if plan.NormalizeName(f.Name) == plan.NormalizeName(of.column) {
-				found = append(found, plan.ColumnRef{Block: b.Name, Field: f.Name})
-			}
+			expected = append(expected, f.Name)
+		}
+		for _, column := range b.TableColumns {
+			expected = append(expected, column.Name)
+		}
+		if i := slices.IndexFunc(expected, func(name string) bool { return plan.NormalizeName(name) == plan.NormalizeName(of.column) }); i >= 0 {
+			found = append(found, plan.ColumnRef{Block: b.Name, Field: expected[i]})
 		}
 	}
 	return found

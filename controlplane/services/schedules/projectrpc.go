@@ -14,6 +14,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/admission"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
@@ -229,8 +230,30 @@ func (m *Manager) checkOneApplied(ctx context.Context, c *comparison, o Owner, d
 	}
 	outside := &Schedule{Definition: *d}
 	outside.On = slices.DeleteFunc(slices.Clone(d.On), func(table string) bool { return c.isWritten[table] })
-	missing, err := warnOfMissingTable(c.r, outside)
-	return append(trial.GetWarnings(), missing...), err
+	missing, missingErr := warnOfMissingTable(c.r, outside)
+	outdated, err := m.warnOfOldColumns(ctx, c, d)
+	return slices.Concat(trial.GetWarnings(), missing, outdated), cmp.Or(missingErr, err)
+}
+
+// warnOfOldColumns warns of the tables that lack a column of a reader until their writer has run.
+func (m *Manager) warnOfOldColumns(ctx context.Context, c *comparison, d *Definition) (warnings []string, _ error) {
+	p, err := m.cfg.Runs.Plan(ctx, d.Bundle)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range p.Blocks {
+		if b.TableColumns == nil || b.TableVersion != 0 || !c.isWritten[b.ManagedTable()] {
+			continue
+		}
+		t, exists, err := metastore.Find(c.r, metastore.Name{Herd: d.Herd, Table: b.ManagedTable()})
+		if err != nil {
+			return nil, err
+		}
+		if exists && t.Schema.CheckReader(t.Table, b.TableColumns) != nil {
+			warnings = append(warnings, "table "+t.Table+" still has its old columns, so this pipeline cannot run before the table's writer has")
+		}
+	}
+	return slices.Compact(warnings), nil
 }
 
 // prepareApply checks that the changes are still those that were planned. The caller must hold mu.

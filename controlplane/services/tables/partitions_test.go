@@ -27,6 +27,7 @@ func day(n int) string { return fmt.Sprintf("2026-03-%02d", 2+n) }
 type warehouse struct {
 	*site
 	pipelines []pipeline // each reads only the tables of earlier ones
+	project   *project   // set if the pipelines have been applied together
 	sourceMu  sync.Mutex
 	// revisions holds the content of the outside world, by pipeline and partition. A run fails if it is negative.
 	revisions map[[2]string]int
@@ -192,7 +193,7 @@ func TestBackfillRunsEachReaderOnce(t *testing.T) {
 	w.expectVersions("raw=24 clean=24 weekly=5 report=3")
 }
 
-// Late data, backfills, schedules that are added again and changes of the leader must leave every table as a rebuild would. No
+// Late data, backfills, schedules that are added or applied again and changes of the leader must leave every table as a rebuild would. No
 // partition may run more than once for one backfill.
 func TestRandomPartitionedGraphs(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
@@ -249,13 +250,23 @@ func (w *warehouse) addRandomPipelines(random *rand.Rand) {
 		w.add(name, by, zone, from...)
 	}
 	w.add("report", "", "", inputs()...)
+	if random.IntN(2) == 0 {
+		w.project = w.newProject("shop", w.pipelines...)
+		w.project.mustApply()
+		return
+	}
 	for _, i := range random.Perm(len(w.pipelines)) {
 		w.mustSchedule(w.pipelines[i])
 	}
 }
 
 func (w *warehouse) disturb(random *rand.Rand) {
-	if random.IntN(2) == 0 {
+	if w.project != nil {
+		for _, p := range w.pipelines {
+			w.project.edits[p.name] += random.IntN(2)
+		}
+		w.project.mustApply()
+	} else if random.IntN(2) == 0 {
 		w.mustSchedule(w.pipelines[random.IntN(len(w.pipelines))])
 	}
 	if random.IntN(2) == 0 {

@@ -1,0 +1,161 @@
+package tables_test
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/tools/testcluster/inprocess"
+)
+
+// project is a checkout. Changing a pipeline's number in edits gives it another bundle.
+type project struct {
+	*site
+	name      string
+	pipelines []pipeline
+	edits     map[string]int
+	paused    bool
+	revision  int64
+}
+
+func (s *site) newProject(name string, pipelines ...pipeline) *project {
+	return &project{site: s, name: name, pipelines: pipelines, edits: map[string]int{}}
+}
+
+func (p *project) request() *v1.ApplyProjectRequest {
+	req := &v1.ApplyProjectRequest{Herd: herd, Name: p.name, Revision: p.revision, Settings: &v1.ProjectSettings{Paused: p.paused}}
+	for _, x := range p.pipelines {
+		compiled := x.plan()
+		compiled.Feature = fmt.Sprint("edit ", p.edits[x.name])
+		uploaded := p.Request(compiled)
+		req.Pipelines = append(req.Pipelines, &v1.ProjectPipeline{Name: x.name, BundleDigest: uploaded.BundleDigest, Inputs: uploaded.Inputs})
+	}
+	return req
+}
+
+func (p *project) apply() error {
+	applied, err := p.schedules().ApplyProject(p.Context(), p.request())
+	if err == nil {
+		p.revision = applied.Revision
+	}
+	return err
+}
+
+func (p *project) mustApply() {
+	p.T.Helper()
+	if err := p.apply(); err != nil {
+		p.T.Fatal(err)
+	}
+}
+
+func (s *site) expectSchedules(want string) {
+	s.T.Helper()
+	resp, err := s.schedules().List(s.Context(), &v1.ListSchedulesRequest{Herd: herd})
+	var got []string
+	for _, x := range resp.GetSchedules() {
+		got = append(got, fmt.Sprintf("%s/%s:%s:%s", x.Project, x.Name, strings.Join(x.On, "+"), x.State))
+	}
+	if got := strings.Join(got, " "); err != nil || got != want {
+		s.T.Errorf("the schedules are %s, %v; want %s", got, err, want)
+	}
+}
+
+func follower(name string, on ...string) pipeline {
+	return pipeline{name: name, text: name, reads: on, on: on, writes: []string{name}}
+}
+
+func TestApplyChangesAllSchedulesOrNone(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	p := s.newProject("shop", follower("a", "raw"), follower("b", "a"), follower("by_hand"))
+	p.mustApply()
+	const applied = "shop/a:raw:active shop/b:a:active shop/by_hand::active"
+	s.expectSchedules(applied)
+
+	p.pipelines = []pipeline{follower("a", "c"), follower("b", "a"), follower("c", "b")}
+	expectError(t, p.apply(), "start each other forever")
+	s.expectSchedules(applied)
+
+	p.pipelines = []pipeline{follower("a", "b"), follower("b", "raw")} // Either change alone would make a cycle or break a reader.
+	p.mustApply()
+	s.expectSchedules("shop/a:b:active shop/b:raw:active")
+	s.replace("raw", "x")
+	s.Eventually("table a", func() error {
+		return inprocess.ErrOf(s.tables().Get(s.Context(), &v1.GetTableRequest{Herd: herd, Name: "a"}))
+	})
+
+	p.pipelines = nil
+	p.mustApply()
+	s.expectSchedules("")
+	s.expect("a", 0, "abx")
+}
+
+func TestOneOfTwoConcurrentAppliesIsRefused(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	requests := []*v1.ApplyProjectRequest{s.newProject("shop", follower("a", "raw")).request(), s.newProject("shop", follower("b", "raw")).request()}
+	failures, client := make([]error, 2), s.schedules()
+	var wg sync.WaitGroup
+	for i, req := range requests {
+		req.RequestId = fmt.Sprint("request ", i)
+		wg.Go(func() { _, failures[i] = client.ApplyProject(s.Context(), req) })
+	}
+	wg.Wait()
+	winner := 0
+	if failures[0] != nil {
+		winner = 1
+	}
+	expectError(t, failures[1-winner], "is at revision 1, not 0")
+	s.expectSchedules("shop/" + requests[winner].Pipelines[0].Name + ":raw:active")
+	if repeated, err := client.ApplyProject(s.Context(), requests[winner]); err != nil || repeated.Revision != 1 {
+		t.Errorf("a retry returned %v, %v", repeated, err)
+	}
+}
+
+func TestApplyAdoptsAScheduleWithItsPartitions(t *testing.T) {
+	w := newWarehouse(inprocess.OneNode(t))
+	raw := w.add("raw", plan.ByDay, "")
+	w.mustSchedule(raw)
+	w.backfill("raw", 0, 1, 2)
+	w.awaitStates("raw", "succeeded succeeded")
+
+	renamed := raw
+	renamed.name = "load"
+	p := w.newProject("shop", renamed)
+	expectError(t, p.apply(), `schedule raw also writes table raw`)
+	p.pipelines[0] = raw
+	p.mustApply()
+	w.expectSchedules("shop/raw::active")
+	w.awaitStates("raw", "succeeded succeeded")
+	if s, err := w.schedules().Get(w.Context(), &v1.GetScheduleRequest{Herd: herd, Name: "raw"}); err != nil || s.PartitionsSucceeded != 2 || s.LatestPartition != day(1) {
+		t.Errorf("the schedule is %v, %v", s, err)
+	}
+
+	expectError(t, w.schedule(raw), "belongs to project shop")
+	expectError(t, w.newProject("other", raw).apply(), "project shop has a pipeline with this name")
+	p.pipelines[0] = renamed
+	expectError(t, p.apply(), "breaking change in load")
+	p.pipelines[0] = raw
+	p.pipelines[0].partitioned = &plan.Partitioning{By: plan.ByWeek, Since: firstDay}
+	expectError(t, p.apply(), "is partitioned by day, which cannot change")
+	w.awaitStates("raw", "succeeded succeeded")
+}
+
+func TestPauseByHandOutlivesAnApply(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	p := s.newProject("shop", follower("a", "raw"), follower("b", "raw"))
+	p.mustApply()
+	if _, err := s.schedules().Pause(s.Context(), &v1.PauseScheduleRequest{Herd: herd, Name: "a"}); err != nil {
+		t.Fatal(err)
+	}
+	p.edits["a"]++
+	p.mustApply()
+	s.expectSchedules("shop/a:raw:paused shop/b:raw:active")
+	p.paused = true
+	p.mustApply()
+	s.expectSchedules("shop/a:raw:paused shop/b:raw:paused")
+	p.paused = false
+	p.mustApply()
+	s.expectSchedules("shop/a:raw:active shop/b:raw:active")
+}
