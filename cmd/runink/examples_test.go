@@ -86,6 +86,11 @@ var parsedOnly = map[string]string{
 	"runink stop --drain 1hkz3v0c8q2m4x7a":            "no run has a checkpoint without an agent; see TestStreamOnThreeNodes",
 	"runink stream delete busy-lots --herd analytics": "as above",
 
+	"runink run . --select trips+ --from 2026-03-02 --to 2026-03-08 --target dev": "needs a project; see TestTaxiProject",
+	"runink plan . --target prod":                               "needs a project; see TestRandomProjects",
+	"runink apply . --target prod":                              "as above",
+	"runink apply . --target prod --expect 12 --allow-breaking": "as above",
+
 	"runink table get orders":                 "no run writes a table without an agent; see TestTablesBetweenPipelines",
 	"runink table history orders":             "as above",
 	"runink table restore orders --version 1": "as above",
