@@ -20,7 +20,7 @@ func families() map[string][]string {
 		"streams":      {"streams", "changes"},
 		"external":     {"connect", "llm", "logs"},
 		"multinode":    {"spread", "scale", "nodes", "gpus"},
-		"controlplane": {"fleet", "barn", "checksums", "stored", "schedule", "accounting", "catalog", "annotations", "pages"},
+		"controlplane": {"fleet", "barn", "checksums", "stored", "schedule", "accounting", "catalog", "projects", "annotations", "pages"},
 		"jobs":         {"system", "jobs", "queue", "replay"},
 		"node":         {"launch", "boot", "diskless"},
 		"trust":        {"trust"},

@@ -82,6 +82,7 @@ func groups() []group {
 		{"replay", "utilization and waits for a workload trace, compared with Slurm", "none: a simulation, and Slurm on loopback", jobs.Replay},
 		{"accounting", "memory usage and query latency of a control node with a long job history", "none: plain processes on loopback", controlplane.Accounting},
 		{"catalog", "search over many datasets, and lineage of a dataset with many runs", "none: plain processes on loopback", gobench.Group("tools/bench/controlplane", "BenchmarkCatalog", 21)},
+		{"projects", "runink plan of 1,000 pipelines, compared with 100", "none: plain processes on loopback", gobench.Group("tools/bench/controlplane", "BenchmarkProjects", 5)},
 		{"annotations", "queries over ten million annotations in PostgreSQL", "none: plain processes on loopback", gobench.Group("tools/bench/controlplane", "BenchmarkAnnotations", 101)},
 		{"quality", "run-time overhead of quality rules", "none: plain processes", gobench.Group("tools/bench/engine", "BenchmarkQuality", 21)},
 		{"pages", "live web UI pages for one run on a single-node cluster", "whatever make dev enforces on this host", gobench.Group("tools/bench/controlplane", "BenchmarkPages", 50)},
