@@ -114,13 +114,27 @@ func (c *comparison) changes() (all []*apiv1.ProjectChange, _ error) {
 			all = append(all, change)
 		}
 	}
+	addsAny := slices.ContainsFunc(all, func(change *apiv1.ProjectChange) bool { return change.Action == actionAdd })
 	for _, d := range c.deployed {
 		if c.isRemoved(d) {
-			all = append(all, &apiv1.ProjectChange{Pipeline: d.Name, Action: actionRemove, Details: c.abandonedTables(d)})
+			all = append(all, c.removalOf(d, addsAny))
 		}
 	}
 	slices.SortFunc(all, func(a, b *apiv1.ProjectChange) int { return strings.Compare(a.Pipeline, b.Pipeline) })
 	return all, nil
+}
+
+// removalOf is breaking if the pipeline may have moved, and would read its sources from the start under its new name. Its tables
+// show whether it has, but it need not write any.
+func (c *comparison) removalOf(d deployed, addsAny bool) *apiv1.ProjectChange {
+	change := &apiv1.ProjectChange{Pipeline: d.Name, Action: actionRemove, Details: c.abandonedTables(d)}
+	tables := d.plan.ManagedTables(plan.KindSink)
+	mayHaveMoved := len(tables) == 0 && addsAny || slices.ContainsFunc(tables, func(name string) bool { return c.isWritten[name] })
+	if mayHaveMoved && hasState(d.plan) {
+		change.Breaking = true
+		change.Details = append(change.Details, fmt.Sprintf("loses its state; if the file has moved, add @name(%q)", d.Name))
+	}
+	return change
 }
 
 // changeOf returns nil if the pipeline's schedule stays as it is.
@@ -214,9 +228,6 @@ func (c *comparison) addTableChange(change *apiv1.ProjectChange, t *apiv1.Projec
 		switch {
 		case writer.Name == change.Pipeline:
 			isOwn = true
-		case c.isRemoved(writer) && hasState(writer.plan):
-			change.Breaking = true
-			change.Details = append(change.Details, fmt.Sprintf("starts without the partitions and read positions of %s, unless it has @name(%[1]q)", writer.Name))
 		case !c.isRemoved(writer) && c.proposed[writer.Name] == nil:
 			change.Conflict = fmt.Sprintf("schedule %s also writes table %s; remove that schedule, or adopt it with @name(%[1]q)", writer.Name, t.Name)
 		}
@@ -257,8 +268,13 @@ func (c *comparison) addColumnChanges(change *apiv1.ProjectChange, t *apiv1.Proj
 	}
 }
 
+// hasState reports whether a pipeline would repeat its work under another name. A new schedule with on= runs at once, which does
+// harm if it appends.
 func hasState(p *plan.Plan) bool {
-	return p.Partitioned != nil || slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Connector != nil && b.Connector.Resume })
+	followsTables := p.Schedule != nil && len(p.Schedule.On) > 0
+	return p.Partitioned != nil || p.Stream != nil || slices.ContainsFunc(p.Blocks, func(b plan.Block) bool {
+		return b.Connector != nil && b.Connector.Resume || b.Appends && followsTables
+	})
 }
 
 // columnsWritten returns the types of the columns that a plan writes to a table.

@@ -135,7 +135,7 @@ func TestApplyAdoptsAScheduleWithItsPartitions(t *testing.T) {
 	expectError(t, w.schedule(raw), "belongs to project shop")
 	expectError(t, w.newProject("other", raw).apply(), "project shop has a pipeline with this name")
 	p.pipelines[0] = renamed
-	expectError(t, p.apply(), "breaking change in load")
+	expectError(t, p.apply(), "breaking change in raw")
 	p.pipelines[0] = raw
 	p.pipelines[0].partitioned = &plan.Partitioning{By: plan.ByWeek, Since: firstDay}
 	expectError(t, p.apply(), "is partitioned by day, which cannot change")
@@ -158,4 +158,35 @@ func TestPauseByHandOutlivesAnApply(t *testing.T) {
 	p.paused = false
 	p.mustApply()
 	s.expectSchedules("shop/a:raw:active shop/b:raw:active")
+}
+
+func TestMoveThatWouldRepeatWorkIsBreaking(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	export := pipeline{name: "export", partitioned: &plan.Partitioning{By: plan.ByDay, Since: firstDay}} // It writes no table.
+	log := follower("log", "raw")
+	log.appends = true
+	p := s.newProject("shop", export, log, follower("copy", "raw"))
+	p.mustApply()
+	for i := range p.pipelines {
+		p.pipelines[i].name += "2"
+	}
+	expectError(t, p.apply(), "breaking change in export, log")
+	p.pipelines = nil
+	p.mustApply()
+}
+
+func TestApplyAcceptsAReaderOfANewColumn(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	s.replace("a", "x")
+	writer, reader := follower("a", "raw"), follower("b", "a")
+	writer.column = plan.Field{Name: "new", Type: "string"}
+	p := s.newProject("shop", writer, reader)
+	req := p.request()
+	compiled := reader.plan()
+	compiled.Find("from-a").TableColumns = []plan.TableColumn{{Name: "new", Type: "string"}}
+	req.Pipelines[1].BundleDigest, req.AllowBreaking = s.Request(compiled).BundleDigest, true
+	applied, err := s.schedules().ApplyProject(s.Context(), req)
+	if want := "b: table a still has its old columns"; !strings.Contains(fmt.Sprint(applied.GetWarnings()), want) {
+		t.Errorf("got %v, %v; want the warning %q", applied, err, want)
+	}
 }
