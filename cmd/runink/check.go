@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/project"
 )
 
 func newCheckCmd() *cobra.Command {
@@ -143,7 +144,7 @@ func forEachDSL(args []string, f func(file string) error) error {
 		}
 		files := []string{a}
 		if info.IsDir() {
-			if files, err = filepath.Glob(filepath.Join(a, "*.dsl")); err != nil {
+			if files, err = dslFilesIn(a); err != nil {
 				return err
 			}
 			if len(files) == 0 {
@@ -157,4 +158,16 @@ func forEachDSL(args []string, f func(file string) error) error {
 		}
 	}
 	return nil
+}
+
+// dslFilesIn includes subdirectories only in a project.
+func dslFilesIn(dir string) ([]string, error) {
+	if !belongsToProject(dir) {
+		return filepath.Glob(filepath.Join(dir, "*.dsl"))
+	}
+	files, err := project.Files(dir)
+	for i := range files {
+		files[i] = filepath.Join(dir, files[i])
+	}
+	return files, err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,9 @@ import (
 
 // belongsToProject reports whether check and test compile a file or directory with its project, against the plans upstream.
 func belongsToProject(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.IsDir() && filepath.Ext(path) != ".dsl" {
+		return false
+	}
 	root := projectRootOf(path)
 	absolute, err := filepath.Abs(path)
 	return root != "" && err == nil && !project.Ignores(root, absolute)

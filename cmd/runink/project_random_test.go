@@ -90,6 +90,7 @@ func (g *projectTrial) checkOut(m *projectModel) {
 func (g *projectTrial) try(m projectModel) {
 	g.checkOut(&m)
 	failed, changes := m.evaluate().failed, m.changesFrom(&g.deployed)
+	g.t.Logf("errors in %q, changes %q", failed, changes)
 	status := exitOK
 	if len(failed) > 0 {
 		status = exitUsage

@@ -57,6 +57,8 @@ func TestProjectRunsLocally(t *testing.T) {
 	t.Setenv(clientconfig.EnvConfig, filepath.Join(t.TempDir(), "none.json"))
 	enterTaxi(t)
 	expectCommand(t, exitOK, "^taxi: 3 pipelines, 3 tables, for target dev$", "check", ".")
+	expectCommand(t, exitNotFound, "file nope.dsl not found", "check", "nope.dsl")
+	expectCommand(t, exitOK, "^$", "fmt", "--check", ".")
 	expectCommand(t, exitOK, "^1 case passed, 0 failed$", "test", ".")
 	expectCommand(t, exitOK, "partitioned by week in America/New_York, since 2026-03-02 parameter partition string, required; it sets start, end, local_start, local_end source", "plan", "marts/weekly.dsl")
 	expectCommand(t, exitUsage, "needs dates", "run", ".", "--local")
@@ -73,6 +75,18 @@ func TestProjectRunsLocally(t *testing.T) {
 
 	replaceInFile(t, "load/trips.dsl", `on_error=fail)`, `on_error=fail) @quality("rowCount", mustBe=1)`)
 	expectCommand(t, exitFailed, "trips: failed: partition 2026-03-10: .*weekly: skipped: taxi.load.trips has failed .*tips: skipped", "run", ".", "--local", "--partition", "2026-03-10")
+}
+
+func TestWatchFollowsSharedFiles(t *testing.T) {
+	enterTaxi(t)
+	code := findCode(filepath.Join("marts", "weekly.dsl"))
+	for _, file := range []string{"lib/fares/totals.sql", "runink.yaml"} {
+		before := code.versions()
+		replaceInFile(t, file, "\n", "\n\n")
+		if before.equal(code.versions()) {
+			t.Errorf("a change of %s starts no run", file)
+		}
+	}
 }
 
 func TestPlanNamesWhatBreaksOutsideTheProject(t *testing.T) {

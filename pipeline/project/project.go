@@ -64,23 +64,37 @@ func Load(file *projectfile.File, target string) (*Project, error) {
 		return nil, err
 	}
 	p := &Project{File: file, Target: t, Diags: &lang.Diagnostics{}, writers: map[string]*Pipeline{}}
-	err = fs.WalkDir(os.DirFS(p.Root), ".", func(path string, e fs.DirEntry, err error) error {
-		switch {
-		case err != nil || path == ".":
-			return err
-		case e.IsDir() && (isIgnored(e.Name()) || projectroot.IsRoot(filepath.Join(p.Root, path))):
-			return fs.SkipDir
-		case e.IsDir() || isIgnored(e.Name()) || filepath.Ext(path) != ".dsl":
-			return nil
-		}
-		return p.addFile(filepath.FromSlash(path))
-	})
+	paths, err := Files(p.Root)
 	if err != nil {
-		return nil, errs.WrapAs(errs.Invalid, "read project "+p.Name, err)
+		return nil, err
+	}
+	for _, path := range paths {
+		if err := p.addFile(path); err != nil {
+			return nil, errs.WrapAs(errs.Invalid, "read project "+p.Name, err)
+		}
 	}
 	p.checkNames()
 	p.findWriters()
 	return p, nil
+}
+
+// Files returns the .dsl files in and below a directory of a project, relative to that directory.
+func Files(dir string) (paths []string, _ error) {
+	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case err != nil || path == ".":
+			return err
+		case e.IsDir() && (isIgnored(e.Name()) || projectroot.IsRoot(filepath.Join(dir, path))):
+			return fs.SkipDir
+		case !e.IsDir() && !isIgnored(e.Name()) && filepath.Ext(path) == ".dsl":
+			paths = append(paths, filepath.FromSlash(path))
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, errs.WrapAs(errs.Invalid, "list the pipelines in "+dir, err)
+	}
+	return paths, nil
 }
 
 // Ignores reports whether Load skips a path below root.
