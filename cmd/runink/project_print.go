@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -13,12 +14,13 @@ const dirtySuffix = "-dirty"
 
 var changeSigns = map[string]string{"add": "+", "update": "~", "remove": "-"}
 
+// plainChanges describes the changes that have no details.
+var plainChanges = map[string]string{"add": "is new", "update": "has a new version", "remove": "is removed"}
+
 func printProjectChanges(w io.Writer, changes []*v1.ProjectChange) {
 	for _, change := range changes {
 		name, details := changeSigns[change.Action]+" "+change.Pipeline, strings.Join(change.Details, "; ")
-		if details == "" && change.Action == "update" {
-			details = "has a new version"
-		}
+		details = cmp.Or(details, plainChanges[change.Action])
 		if change.Breaking {
 			details = "breaking: " + details
 		}

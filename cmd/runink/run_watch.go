@@ -95,7 +95,7 @@ func findCode(file string) *pipelineCode {
 	if root != "" {
 		code.files = append(code.files, filepath.Join(root, projectroot.FileName))
 	}
-	used := compile.UsedFolders(parsed, dir, root)
+	used := compile.UsedDirectories(parsed, dir, root)
 	add := func(name string) {
 		if alias, rest, _ := strings.Cut(name, "/"); used[alias] != "" {
 			code.files = append(code.files, filepath.Join(used[alias], rest))

@@ -53,7 +53,7 @@ type Result struct {
 	Dir   string // absolute path of the directory that contains the .dsl file
 	File  *lang.File
 	Diags *lang.Diagnostics
-	// Files is Dir with the folders of @use in it. It has the files that plan.Plan.StepFiles lists.
+	// Files is Dir with the directories of @use in it. It has the files that plan.Plan.StepFiles lists.
 	Files fs.FS
 	// Graphs holds the typed blocks of each scenario, even if Diags has errors. It is set only for a Draft.
 	Graphs map[*lang.Scenario]*graph.Graph
@@ -215,8 +215,8 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 	vars := o.member.variables()
 	vars.expandFile(r.File)
 	loader := gotypes.NewLoader(ctx, dir, hasGoSteps(r.File), r.Diags)
-	folders := parseUses(r, loader, o.member)
-	r.Files = folders
+	directories := parseUses(r, loader, o.member)
+	r.Files = directories
 	var scenarios []*scenario
 	for i, sc := range r.File.Scenarios {
 		if o.member.skips(i) {
@@ -233,7 +233,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		}
 		s.options = o
 		s.vars = vars
-		s.folders, s.Files = folders, folders
+		s.directories, s.Files = directories, directories
 		s.PlanLimit = o.MaxPlanVersion
 		s.ChangesAsRows = slices.Contains(o.changesAsRows, i)
 		errorsBefore, _ := r.Diags.Errors()

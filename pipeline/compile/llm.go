@@ -170,7 +170,7 @@ func (s *scenario) parseLLMLimits(l *plan.LLM, head *lang.Annotation) {
 // loadPrompt reads the prompt file into the plan.
 func (s *scenario) loadPrompt(l *plan.LLM, v lang.Value, input []string) {
 	l.PromptFile = v.Text
-	path := s.folders.path(v.Text)
+	path := s.directories.path(v.Text)
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		s.badValue(v, "prompt file %q not found", v.Text).WithHint("save the prompt in a file and give its path relative to the .dsl file, such as prompts/topic.md")

@@ -29,13 +29,13 @@ func (s *scenario) loadODCS(v lang.Value) *graph.Schema {
 	if sc := s.schemas[v.Text]; sc != nil {
 		return sc
 	}
-	data, err := os.ReadFile(s.folders.path(file))
+	data, err := os.ReadFile(s.directories.path(file))
 	if err != nil {
 		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s: %v", v.Text, err).WithHint("specify a path relative to the .dsl file, such as contracts/sale.odcs.yaml")
 		return nil
 	}
 	sc := &graph.Schema{}
-	sc.Name, sc.Contract, sc.Pos = v.Text, true, plan.Pos{File: s.folders.shown(file)}
+	sc.Name, sc.Contract, sc.Pos = v.Text, true, plan.Pos{File: s.directories.shown(file)}
 	var unenforced []error
 	if sc.Fields, unenforced, err = odcs.Read(data, name); err == nil {
 		for i := range sc.Fields {
@@ -71,7 +71,7 @@ func (s *scenario) loadODCS(v lang.Value) *graph.Schema {
 func (s *scenario) addMemberRules(b *graph.Block, v lang.Value) {
 	file, name, _ := strings.Cut(v.Text, "#")
 	schema := *b.AnswerSchema
-	data, err := os.ReadFile(s.folders.path(file))
+	data, err := os.ReadFile(s.directories.path(file))
 	if err == nil {
 		schema.Fields, err = odcs.ReadStrict(data, name)
 	}

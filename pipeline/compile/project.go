@@ -123,10 +123,14 @@ func (v variables) expand(text string) string {
 
 // expandFile changes the syntax tree and not the text, so a value cannot end a string or add an argument.
 func (v variables) expandFile(f *lang.File) {
-	for _, line := range f.Lines {
-		if line.Kind == lang.LineDocString {
-			line.Text = v.expand(line.Text)
+	for _, sc := range f.Scenarios {
+		for _, b := range sc.Blocks {
+			if b.Doc != nil { // An editor's copy of a .sql file is not among the lines.
+				b.Doc.Text = v.expand(b.Doc.Text)
+			}
 		}
+	}
+	for _, line := range f.Lines {
 		for _, a := range line.Annotations {
 			for i := range a.Args {
 				v.expandValue(&a.Args[i].Value)

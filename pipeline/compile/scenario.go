@@ -35,14 +35,14 @@ import (
 //   - placement and lineage
 type scenario struct {
 	*graph.Graph
-	ctx     context.Context
-	dir     string // directory of the .dsl file
-	file    *lang.File
-	ast     *lang.Scenario
-	loader  *gotypes.Loader
-	linter  *lint.Linter
-	vars    variables
-	folders folders
+	ctx         context.Context
+	dir         string // directory of the .dsl file
+	file        *lang.File
+	ast         *lang.Scenario
+	loader      *gotypes.Loader
+	linter      *lint.Linter
+	vars        variables
+	directories directories
 	// sinkChecks run once all columns are known.
 	sinkChecks []func()
 	options

@@ -158,14 +158,14 @@ func (x *expansion) load() bool {
 	case s.query != nil:
 		x.text = s.query.Text
 	default:
-		text, err := readQuery(s.folders.path(file.Value.Text))
+		text, err := readQuery(s.directories.path(file.Value.Text))
 		if err != nil {
 			s.Diags.Add(lang.CodeValue, file.Value.Pos, file.Value.Width(), "cannot read the query: %v", err).WithHint("specify a path relative to the .dsl file")
 			return false
 		}
 		x.text = string(text)
 	}
-	x.text, x.start = strings.TrimPrefix(x.text, "\ufeff"), plan.Pos{File: s.folders.shown(file.Value.Text), Line: 1, Col: 1}
+	x.text, x.start = strings.TrimPrefix(x.text, "\ufeff"), plan.Pos{File: s.directories.shown(file.Value.Text), Line: 1, Col: 1}
 	if s.queryFiles == nil {
 		s.queryFiles = map[string][]byte{}
 	}

@@ -300,9 +300,9 @@ var vocabulary = map[string]*annotationSpec{
 		keys: []Key{{"every", "The interval between checkpoints. Defaults to 10s"}, {"over", "The period over which quality rules and `max_rejected=` are evaluated. Defaults to 1h"}},
 	},
 	"use": {
-		doc:              "Makes the steps, queries and contracts of another folder available in the file ([modules.md](../pipelines/modules.md))",
-		allowedInSection: true, implemented: true, positional: []Key{{"folder", "A path from the project's directory, a path that starts with `./` or `../`, or the import path of a Go package"}},
-		keys: []Key{{"as", "The folder's name in this file. Defaults to the last element of its path"}},
+		doc:              "Makes the steps, queries and contracts of another directory available in the file ([modules.md](../pipelines/modules.md))",
+		allowedInSection: true, implemented: true, positional: []Key{{"directory", "A path from the project's directory, a path that starts with `./` or `../`, or the import path of a Go package"}},
+		keys: []Key{{"as", "The directory's name in this file. Defaults to the last element of its path"}},
 	},
 }
 

@@ -1,4 +1,4 @@
-// Package project compiles a folder of .dsl files as one graph, whose edges are managed tables.
+// Package project compiles a directory of .dsl files as one graph, whose edges are managed tables.
 //
 // A reader is compiled against the plan of its table's writer, so no table needs to exist. Every error is reported once, at its
 // position. A pipeline whose input has a failed writer reports only the errors that do not depend on that input.
@@ -21,7 +21,7 @@ import (
 	"github.com/runink/runink/pipeline/project/projectfile"
 )
 
-// Project is the pipelines of a folder, for one target. It is not safe for concurrent use.
+// Project is the pipelines of a directory, for one target. It is not safe for concurrent use.
 type Project struct {
 	*projectfile.File
 	Target    *projectfile.Target

@@ -128,10 +128,10 @@ func TestErrors(t *testing.T) {
 			},
 			[]string{"lib/q.sql:1:8 unknown column"},
 		},
-		"folders": {
+		"directories": {
 			files{"lib/x": "", "x/y/z": "", "x/a.dsl": query(`@use("nope") @use("lib", as=y) @use("/etc") @use("lib", as=l) @use("x", as=l) @use("a.org/b")`, "SELECT 1 AS n", "a")},
 			[]string{
-				"x/a.dsl:1:23 folder nope not found", "x/a.dsl:1:46 the name y would hide", "x/a.dsl:1:54 the path of a folder must be relative",
+				"x/a.dsl:1:23 directory nope not found", "x/a.dsl:1:46 the name y would hide", "x/a.dsl:1:54 the path of a directory must be relative",
 				"x/a.dsl:1:93 l already names", "x/a.dsl:1:101 cannot find a.org/b: there is no go.mod",
 			},
 		},
@@ -217,6 +217,18 @@ func TestOneFileOfAProject(t *testing.T) {
 	}
 	if r.Diags.HasErrors() || r.Plans[0].Name != "shop.x.b" {
 		t.Errorf("got %v, %s", r.Plans, r.Diags.Render())
+	}
+}
+
+func TestVariablesInAnUnsavedQuery(t *testing.T) {
+	root := files{"runink.yaml": "name: shop\nvars: {n: 1}", "q.sql": "", "a.dsl": pipeline("", `@step("sql", file="q.sql")`, sink("a"))}.write(t)
+	ctx := compile.WithDraft(t.Context(), &compile.Draft{Buffers: map[string]string{filepath.Join(root, "q.sql"): "SELECT ${n} AS n"}})
+	r, err := compile.Compile(ctx, filepath.Join(root, "a.dsl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Diags.HasErrors() {
+		t.Error(r.Diags.Render())
 	}
 }
 

@@ -199,7 +199,7 @@ const initModuleHint = "run go mod init PATH in the directory of the .dsl file, 
 // is required.
 var contractImports = map[string]bool{"time": true}
 
-// prepareImports locates export data for the package's imports. The module's contracts package and the folders of
+// prepareImports locates export data for the package's imports. The module's contracts package and the directories of
 // @use are loaded from source instead, because the .dsl file can refer to them.
 func (w *Loader) prepareImports(p *goPackage) {
 	var unresolved []string

@@ -9,11 +9,11 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// Package is a folder of @use. It need not have Go files.
+// Package is a directory of @use. It need not have Go files.
 type Package struct {
 	Shown      string // as it appears in positions
 	Dir        string // absolute
-	ImportPath string // empty unless the folder belongs to another module
+	ImportPath string // empty unless the directory belongs to another module
 }
 
 // Use makes alias a qualifier of steps and contracts.
@@ -56,7 +56,7 @@ func moduleOf(dir string) string {
 	return modDir
 }
 
-// usedAt returns the folder of @use that a key of Loader.packages stands for, or nil.
+// usedAt returns the directory of @use that a key of Loader.packages stands for, or nil.
 func (w *Loader) usedAt(rel string) *Package {
 	for _, p := range w.used {
 		if p != nil && p.Shown == rel {
@@ -66,7 +66,7 @@ func (w *Loader) usedAt(rel string) *Package {
 	return nil
 }
 
-// usedWithPath returns the key in Loader.packages of the folder of @use that has an import path.
+// usedWithPath returns the key in Loader.packages of the directory of @use that has an import path.
 func (w *Loader) usedWithPath(importPath string) (rel string, ok bool) {
 	for _, p := range w.used {
 		if p != nil && w.importPath(p.Shown) == importPath {
@@ -80,7 +80,7 @@ func (w *Loader) usedWithPath(importPath string) (rel string, ok bool) {
 func (w *Loader) loadUsed(alias string, v lang.Value, code lang.Code) *goPackage {
 	used, isDeclared := w.used[alias]
 	if !isDeclared {
-		w.diags.Add(code, v.At(0), len(alias), "unknown package %q", alias).WithHint(`name its folder above Scenario: with @use("PATH", as=%s)`, alias)
+		w.diags.Add(code, v.At(0), len(alias), "unknown package %q", alias).WithHint(`name its directory above Scenario: with @use("PATH", as=%s)`, alias)
 		return nil
 	}
 	if used == nil {
@@ -109,7 +109,7 @@ func (w *Loader) stepPackage(v lang.Value, builtins []string) (_ *goPackage, nam
 	pkg := w.loadUsed(alias, v, lang.CodeStep)
 	if used := w.used[alias]; pkg != nil && used.ImportPath == "" && moduleOf(used.Dir) != w.modDir {
 		w.diags.Add(lang.CodeGoModule, v.At(0), len(alias), "%s and the .dsl file are not in the same Go module", used.Shown).
-			WithHint("put one go.mod above both, or require the folder's module in go.mod and write its import path in @use")
+			WithHint("put one go.mod above both, or require the directory's module in go.mod and write its import path in @use")
 		return nil, ""
 	}
 	return pkg, name

@@ -16,7 +16,7 @@ type Graph struct {
 	ChangesAsRows bool
 	// PlanLimit is the newest plan version that the cluster runs, or 0 for no limit.
 	PlanLimit int
-	// Files is the directory of the .dsl file, with the folders of @use in it.
+	// Files is the directory of the .dsl file, with the directories of @use in it.
 	Files fs.FS
 
 	Blocks []*Block // in file order, including the blocks that the compiler inserts
