@@ -35,12 +35,14 @@ import (
 //   - placement and lineage
 type scenario struct {
 	*graph.Graph
-	ctx    context.Context
-	dir    string // directory of the .dsl file
-	file   *lang.File
-	ast    *lang.Scenario
-	loader *gotypes.Loader
-	linter *lint.Linter
+	ctx         context.Context
+	dir         string // directory of the .dsl file
+	file        *lang.File
+	ast         *lang.Scenario
+	loader      *gotypes.Loader
+	linter      *lint.Linter
+	vars        variables
+	directories directories
 	// sinkChecks run once all columns are known.
 	sinkChecks []func()
 	options
@@ -91,6 +93,7 @@ func (s *scenario) resolve() {
 	s.parseDialect()
 	s.parseName()
 	s.parseSectionAnnotations()
+	s.applyTarget()
 	s.parseCheckpoint()
 	s.collectBlocks()
 	s.checkBlockHerds()

@@ -52,7 +52,7 @@ func Find(dsl string, plans []*plan.Plan) ([][]Case, error) {
 	}
 	var names []string
 	for _, p := range plans {
-		names = append(names, p.Name)
+		names = append(names, p.Name[strings.LastIndexByte(p.Name, '.')+1:]) // The directory stands for the project and the path.
 	}
 	dirs, err := entries(CasesDir(dsl))
 	for _, dir := range dirs {
@@ -199,6 +199,9 @@ func adaptSource(b *plan.Block, input string) {
 	}
 	readOptions.Compression, readOptions.Unpack = "", readOptions.Unpack || formats.IsPacked(input) // compression is detected from the first bytes
 	b.ReadOptions = &readOptions
+	if b.ManagedTable() != "" { // A table can only consist of Parquet files.
+		b.URI, b.TableVersion = "file://"+filepath.Base(input), 0
+	}
 }
 
 // outputFileName returns the file name for an output block of a plan that Plan returned.

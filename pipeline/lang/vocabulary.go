@@ -239,7 +239,7 @@ var vocabulary = map[string]*annotationSpec{
 	},
 	"name": {
 		doc:              "The [name](../pipelines/language.md#pipeline-names) under which the pipeline's read positions, checkpoints, row counts and schedule are stored",
-		allowedInSection: true, implemented: true, positional: []Key{{"name", "At most 40 lower-case letters, digits and hyphens. Defaults to the file name"}},
+		allowedInSection: true, implemented: true, positional: []Key{{"name", "At most 40 lower-case letters, digits and hyphens, or several such parts with dots between them. Defaults to the file name, or in a [project](../pipelines/projects.md#names) to the project and the path"}},
 	},
 	"token": {
 		doc:            "Allows a Go step to prove its identity to another system with `ctx.Token` ([go-steps.md](../pipelines/go-steps.md#tokens))",
@@ -299,8 +299,11 @@ var vocabulary = map[string]*annotationSpec{
 		allowedInSection: true, implemented: true,
 		keys: []Key{{"every", "The interval between checkpoints. Defaults to 10s"}, {"over", "The period over which quality rules and `max_rejected=` are evaluated. Defaults to 1h"}},
 	},
-
-	"use": {allowedInSection: true, allowedInBlock: true, anyKey: true},
+	"use": {
+		doc:              "Makes the steps, queries and contracts of another directory available in the file ([modules.md](../pipelines/modules.md))",
+		allowedInSection: true, implemented: true, positional: []Key{{"directory", "A path from the project's directory, a path that starts with `./` or `../`, or the import path of a Go package"}},
+		keys: []Key{{"as", "The directory's name in this file. Defaults to the last element of its path"}},
+	},
 }
 
 // AnnotationDoc documents an implemented annotation.
