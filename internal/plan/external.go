@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -21,6 +22,8 @@ type External struct {
 	Files []string `json:"files,omitempty"`
 	// System names the root file system of the step's slice in a cluster.
 	System string `json:"system,omitempty"`
+	// Packages is nil unless the step brings its own Python packages. It requires plan version 5.
+	Packages *Packages `json:"packages,omitempty"`
 
 	Input  []string `json:"input"`  // the columns that the process receives
 	Answer string   `json:"answer"` // schema of the columns that it adds
@@ -30,6 +33,36 @@ type External struct {
 	Timeout   time.Duration `json:"timeout"`              // for the start, and for each batch
 	BatchSize int           `json:"batch_size,omitempty"` // maximum rows; 0 means no limit
 	Processes int           `json:"processes,omitempty"`  // maximum for each slice; 0 lets the engine decide
+}
+
+// Packages is a folder from `pip install --target`. It is not part of the bundle, because it is large and rarely changes.
+// A submission supplies its tar archive as an input that has the name of the step.
+type Packages struct {
+	Dir    string `json:"dir"`    // relative to the .dsl file
+	Digest string `json:"digest"` // of the archive
+	Size   int64  `json:"size"`   // of the archive, in bytes
+}
+
+// MaxPackages is the maximum of Packages.Size.
+const MaxPackages = 1 << 30
+
+// PackagesPath returns the directory of an unpacked bundle in which a node puts the packages with the given digest.
+func PackagesPath(digest string) string { return "packages-" + strings.TrimPrefix(digest, "sha256:") }
+
+// PythonVariable is the environment variable that selects the interpreter of a local run and of `runink dev`.
+const PythonVariable = "RUNINK_PYTHON"
+
+// NeedsSystem reports whether the step's program comes from a root file system. A static program in the bundle does not.
+func (x *External) NeedsSystem() bool {
+	return x.System != "" || x.Script != "" || x.Packages != nil || !strings.HasPrefix(x.Command[0], "./")
+}
+
+// Packages returns the Python packages of an external step, or nil.
+func (b *Block) Packages() *Packages {
+	if !b.IsExternal() {
+		return nil
+	}
+	return b.Step.External.Packages
 }
 
 // The optional columns of an external step's answer.
@@ -95,6 +128,9 @@ func validateExternal(b *Block) error {
 	}
 	if x.Timeout <= 0 || x.BatchSize < 0 || x.Processes < 0 {
 		return errors.New("the step has an invalid timeout, batch size or number of processes")
+	}
+	if p := x.Packages; p != nil && (p.Dir == "" || p.Size <= 0 || p.Size > MaxPackages) {
+		return errors.New("the step's packages have no folder or an invalid size")
 	}
 	for _, name := range x.Files {
 		if !fs.ValidPath(name) {

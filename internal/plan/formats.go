@@ -6,6 +6,9 @@ import "slices"
 // some engine binaries link it.
 var basicFormats = []string{"csv", "jsonl", "json"}
 
+// BlobFormat is the format of a source that has one row for each file. It requires plan version 5.
+const BlobFormat = "blob"
+
 // HasExtendedFormat reports whether the block reads or writes a file format that only some engine binaries support.
 func (b *Block) HasExtendedFormat() bool {
 	if b.ReadOptions != nil && b.ReadOptions.NeedsExtraDecoder() {

@@ -10,6 +10,13 @@ import (
 // TableScheme starts the URI of a managed table, which Runink stores itself. Such a block requires plan version 5.
 const TableScheme = "table://"
 
+// AnnotationsTable is the read-only table of a herd's annotations. It has no versions, and is read as AnnotationsFormat.
+const (
+	AnnotationsTable  = "system.annotations"
+	AnnotationsURI    = TableScheme + AnnotationsTable
+	AnnotationsFormat = "jsonl"
+)
+
 const (
 	defaultSchema    = "public"
 	maxTableNamePart = 63
@@ -76,6 +83,10 @@ func (p *Plan) validateManagedTables() error {
 			continue
 		case p.Stream != nil || b.Kind != KindSource && b.Kind != KindSink:
 			return fmt.Errorf("block %q: only the sources and sinks of a batch plan can use a table", b.Name)
+		case name == AnnotationsTable:
+			if b.Kind != KindSource || b.Format != AnnotationsFormat || b.Connector != nil || b.TableVersion != 0 {
+				return fmt.Errorf("block %q: table %s can only be read, as JSON lines", b.Name, name)
+			}
 		case b.Format != "parquet" || b.Connector != nil || len(b.Files) > 0:
 			return fmt.Errorf("block %q: a table consists of plain Parquet files", b.Name)
 		case b.Kind == KindSink && slices.Contains(written, name):

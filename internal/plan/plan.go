@@ -35,7 +35,8 @@ import (
 //	   pairs of copies; Python and exec steps
 //	5  stated pipeline names; sinks that keep their rows after --reread; workbooks in archives;
 //	   namespace prefixes of XML rows; quality rules in SQL; @parallel as a number of workers;
-//	   staged sinks; managed tables, and schedules that follow them; partitions
+//	   staged sinks; managed tables, and schedules that follow them; partitions; Python
+//	   packages; @egress on external steps; whole files as rows
 const Version = 5
 
 // Plan is one compiled scenario.
@@ -48,6 +49,9 @@ type Plan struct {
 	Owner    string `json:"owner,omitempty"`
 	Module   string `json:"module,omitempty"` // from @module: a catalog layer such as "bronze"
 	Source   string `json:"source"`           // base name of the .dsl file
+
+	// Text is the content of that file, for the web UI. Only a pipeline that can have a schedule has it.
+	Text string `json:"text,omitempty"`
 
 	// Named is true if Name comes from @name. It requires plan version 5.
 	Named bool `json:"named,omitempty"`
@@ -274,7 +278,7 @@ type Block struct {
 	Workers int `json:"workers,omitempty"`
 	// Secrets lists the secrets that the block may read, sorted by path, variable and file.
 	Secrets []Secret `json:"secrets,omitempty"`
-	// Egress lists the addresses outside the cluster that a Go step may connect to, as sorted host:port strings.
+	// Egress lists the addresses outside the cluster that a step may connect to, as sorted host:port strings.
 	// They may contain ${param}.
 	Egress []string `json:"egress,omitempty"`
 	// Audiences lists, in sorted order, the audiences for which a Go step may request tokens. They may contain

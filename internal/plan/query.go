@@ -115,3 +115,6 @@ func (p *Plan) QueryOf(b *Block) string {
 
 // QueryResultDir starts the path of the sink of a query that runs in a cluster and is only printed. All such queries share it.
 const QueryResultDir = "runink-sql/"
+
+// IsQueryResult reports whether a URI is in QueryResultDir.
+func IsQueryResult(uri string) bool { return strings.HasPrefix(uri, "file://"+QueryResultDir) }

@@ -162,8 +162,8 @@ func (p *Plan) validateBlock(b *Block, dlqs map[string]bool) error {
 	if n := len(b.Audiences); n > MaxAudiences || n > 0 && (b.Step == nil || b.Step.Func == "") {
 		return fmt.Errorf("only a Go step can request tokens, for at most %d audiences", MaxAudiences)
 	}
-	if len(b.Egress) > 0 && (b.Step == nil || b.Step.Func == "") {
-		return fmt.Errorf("only a Go step can connect to %s", b.Egress[0])
+	if len(b.Egress) > 0 && !b.RunsUserCode() {
+		return fmt.Errorf("only a Go, Python or exec step can connect to %s", b.Egress[0])
 	}
 	switch b.OnError {
 	case "", "fail", "skip":

@@ -97,7 +97,10 @@ func (b *Block) needsVersion4() bool {
 
 // needsVersion5 reports whether a block has an option that release 0.4 would ignore or misread.
 func (b *Block) needsVersion5() bool {
-	if b.Workers > 0 || b.ManagedTable() != "" {
+	if b.Workers > 0 || b.ManagedTable() != "" || b.Format == BlobFormat {
+		return true
+	}
+	if b.Packages() != nil || b.IsExternal() && len(b.Egress) > 0 {
 		return true
 	}
 	opts := b.FileOptions()
