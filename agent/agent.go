@@ -139,7 +139,7 @@ func (a *Agent) openComponents() (err error) {
 	}
 	a.pipelines = &pipeline.Runner{
 		Node: a.node, Blobs: &a.blobs, Cache: a.cache, GPUs: a.gpus, Systems: a.jobs, Metrics: a.metrics, Relay: cfg.Relay,
-		ScratchDir: cfg.ScratchDir, TimeScale: cfg.TimeScale, Log: cfg.Log,
+		ScratchDir: cfg.ScratchDir, HostSystem: cfg.HostSystem, TimeScale: cfg.TimeScale, Log: cfg.Log,
 	}
 	return nil
 }

@@ -66,6 +66,8 @@ type Config struct {
 	Programs restart.Programs
 	// Relay makes outbound connections when this node's network has no route to the outside. Optional.
 	Relay *egress.Relay
+	// HostSystem lets a Python or exec step without a pinned system use this machine's programs, as under `runink dev`.
+	HostSystem bool
 	// Jobs configures batch jobs. The zero value disables them.
 	Jobs job.Config
 	// Settings is the directory that holds the host's GPU list and hooks.

@@ -230,8 +230,7 @@ func (c *Cache) Bundle(ctx context.Context, digest string, fetch FetchFunc) (dir
 
 func (c *Cache) unpack(ctx context.Context, digest, dir string, fetch FetchFunc) error {
 	defer c.lock(bundleLock(filepath.Base(dir)))()
-	now := time.Now()
-	if err := os.Chtimes(dir, now, now); err == nil {
+	if err := touchDir(dir); err == nil {
 		return c.refreshEngines(dir)
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -241,22 +240,35 @@ func (c *Cache) unpack(ctx context.Context, digest, dir string, fetch FetchFunc)
 		return err
 	}
 	defer f.Close()
-	tmp, err := os.MkdirTemp(filepath.Dir(dir), unpackPrefix+"*")
+	return c.createDir(dir, func(tmp string) error {
+		if err := untar(f, tmp, writeBundleEntry); err != nil {
+			return err
+		}
+		p, err := writePlanParts(tmp)
+		if err != nil {
+			return err
+		}
+		if err := c.addMain(tmp, dir, p); err != nil {
+			return err
+		}
+		return addConnectors(tmp)
+	})
+}
+
+// touchDir records that an unpacked entry was used.
+func touchDir(dir string) error {
+	now := time.Now()
+	return os.Chtimes(dir, now, now)
+}
+
+// createDir makes a read-only directory appear with all the content that fill gives to a temporary one.
+func (c *Cache) createDir(dir string, fill func(tmp string) error) error {
+	tmp, err := os.MkdirTemp(filepath.Join(c.dir, "bundles"), unpackPrefix+"*")
 	if err != nil {
 		return err
 	}
 	defer c.discard(tmp)
-	if err := untar(f, tmp); err != nil {
-		return err
-	}
-	p, err := writePlanParts(tmp)
-	if err != nil {
-		return err
-	}
-	if err := c.addMain(tmp, dir, p); err != nil {
-		return err
-	}
-	if err := addConnectors(tmp); err != nil {
+	if err := fill(tmp); err != nil {
 		return err
 	}
 	if err := os.Chmod(tmp, 0o555); err != nil {

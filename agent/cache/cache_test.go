@@ -405,7 +405,7 @@ func TestUntarSeeds(t *testing.T) {
 	for name, b := range untarSeeds(t, "beside") {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			err := untar(bytes.NewReader(b), dir)
+			err := untar(bytes.NewReader(b), dir, writeBundleEntry)
 			want, ok := good[name]
 			if ok != (err == nil) {
 				t.Fatalf("untar: err = %v, want success = %t", err, ok)
@@ -435,7 +435,7 @@ func FuzzUntar(f *testing.F) {
 			t.Fatal(err)
 		}
 		before := snapshotOutside(t, root, dir)
-		_ = untar(bytes.NewReader(b), dir) // the error is irrelevant; only where untar writes matters
+		_ = untar(bytes.NewReader(b), dir, writeBundleEntry) // the error is irrelevant; only where untar writes matters
 		if after := snapshotOutside(t, root, dir); !maps.Equal(before, after) {
 			t.Fatalf("files outside the target changed from\n%v\nto\n%v", before, after)
 		}

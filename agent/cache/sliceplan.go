@@ -11,11 +11,12 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// SlicePlan holds the details of a slice's plan that logs and metrics need.
+// SlicePlan holds the details of a slice's plan that the agent needs.
 type SlicePlan struct {
 	Pipeline string
 	Steps    []string
-	Metrics  *plan.Metrics // nil if the slice's program serves no metrics
+	Metrics  *plan.Metrics  // nil if the slice's program serves no metrics
+	External *plan.External // nil if the slice has no external step
 }
 
 // BundleDir returns the directory of an unpacked bundle. It does not check that the bundle is present.
@@ -47,6 +48,9 @@ func (c *Cache) ReadPlan(digest string, members ...string) (SlicePlan, error) {
 			}
 			if b := p.Find(name); b != nil && b.Metrics != nil {
 				out.Metrics = b.Metrics
+			}
+			if b := p.Find(name); b != nil && b.IsExternal() {
+				out.External = b.Step.External
 			}
 		}
 	}

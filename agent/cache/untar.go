@@ -16,7 +16,7 @@ import (
 
 // untar extracts the archive's regular files into dir. It ignores the archive's file modes, because nothing in a
 // bundle needs to be writable, and it rejects links and devices.
-func untar(r io.Reader, dir string) error {
+func untar(r io.Reader, dir string, write entryWriter) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -52,20 +52,36 @@ func untar(r io.Reader, dir string) error {
 		if err := root.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			return err
 		}
-		if program, ok := strings.CutSuffix(name, ".zst"); ok && (strings.HasPrefix(name, "bin/") || strings.HasPrefix(name, "connect/")) {
-			var n int64
-			if n, err = decompress(root, program, tr, remaining); err == nil {
-				remaining -= n
-			}
-		} else if strings.HasPrefix(name, plan.FilesDir+"/") { // A bundle stores no modes, and any of these may be a step's program.
-			_, err = writeFile(root, name, 0o555, tr)
-		} else {
-			_, err = writeFile(root, name, 0o444, tr)
-		}
+		expanded, err := write(root, name, tr, remaining)
 		if err != nil {
 			return errs.E(errs.KindOf(err), "", "unpack %s: %w", name, err)
 		}
+		remaining -= expanded
 	}
+}
+
+// entryWriter writes one file of an archive. If it decompresses the file, it returns the size, which is at most limit.
+type entryWriter func(root *os.Root, name string, r io.Reader, limit int64) (expanded int64, _ error)
+
+func writeBundleEntry(root *os.Root, name string, r io.Reader, limit int64) (int64, error) {
+	if program, ok := strings.CutSuffix(name, ".zst"); ok && (strings.HasPrefix(name, "bin/") || strings.HasPrefix(name, "connect/")) {
+		return decompress(root, program, r, limit)
+	}
+	mode := os.FileMode(0o444)
+	if strings.HasPrefix(name, plan.FilesDir+"/") { // A bundle stores no modes, and any of these may be a step's program.
+		mode = 0o555
+	}
+	_, err := writeFile(root, name, mode, r)
+	return 0, err
+}
+
+// writePackageEntry makes every file executable, because some packages contain programs. Unlike writeFile, it
+// allocates no large buffer for each of the thousands of small files.
+func writePackageEntry(root *os.Root, name string, r io.Reader, _ int64) (int64, error) {
+	if _, err := writeFile(root, name, 0o444, r); err != nil {
+		return 0, err
+	}
+	return 0, root.Chmod(name, 0o555)
 }
 
 // decompress writes the zstd stream r to an executable file of at most limit bytes.

@@ -24,6 +24,7 @@ type Runner struct {
 	Metrics    *telemetry.Metrics
 	Relay      *egress.Relay // makes outbound connections if the node has no route to the outside; optional
 	ScratchDir string        // directory on the scratch drives, for spill files; optional
+	HostSystem bool          // see agent.Config
 	TimeScale  retry.Scale
 	Log        *slog.Logger
 

@@ -200,7 +200,7 @@ func workerRegion(s *model.NamedSlice, slice *apiv1.RunSlice) *apiv1.RunRegion {
 }
 
 func inputsOf(spec *model.Spec) (all []*apiv1.RunInput) {
-	for _, in := range spec.Inputs {
+	for _, in := range spec.Uploads() {
 		all = append(all, &apiv1.RunInput{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, Uri: in.URI})
 	}
 	return all

@@ -34,6 +34,9 @@ func (m *Manager) NeedsBlob(r barn.Reader, node, run, digest string) (bool, erro
 	if digest == spec.BundleDigest || spec.Stream != nil && artifacts.IsReferencedBy(r, digest, model.StreamOwner(model.StreamKey(model.StreamPrefix, spec.Herd, spec.Name))) {
 		return true, nil
 	}
+	if slices.ContainsFunc(spec.Packages, func(in model.Input) bool { return in.Digest == digest }) { // They are code, like the bundle.
+		return true, nil
+	}
 	for _, name := range placed {
 		s := spec.Slice(name)
 		if s == nil {

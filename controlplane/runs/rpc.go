@@ -164,7 +164,7 @@ func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequ
 		err = cmp.Or(admission.RequirePlanVersion(s, p, v.StateVersion()), admission.CheckLinks(s, v.StateVersion()))
 	}
 	if err == nil {
-		err = admission.PinSystems(m.cfg.Directory, v, s, p)
+		err = admission.PinSystems(m.cfg.Directory, v, s, p, m.cfg.OneNode)
 	}
 	if err == nil && checkpoint.HasReleasableSources(p) {
 		err = addReplaced(v, s, opts.releaseOnly)

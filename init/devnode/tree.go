@@ -254,7 +254,7 @@ func (t *initProcess) components() []*component {
 		}},
 		{name: "agent", restarts: true, argv: []string{
 			t.cfg.Binary, "agent", "--unenforced", "--node-dir", inStateDir(nodecfg.NodeDir), "--dir", inStateDir(nodecfg.AgentDir), "--engine", t.cfg.Engine,
-			"--jobs", "--own-user", fmt.Sprint(t.cfg.OwnUser), "--settings", state,
+			"--jobs", "--host-system", "--own-user", fmt.Sprint(t.cfg.OwnUser), "--settings", state,
 		}, relay: os.NewFile(relayFD, "relay")},
 	}
 }

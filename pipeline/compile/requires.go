@@ -60,16 +60,23 @@ func (s *scenario) parseRequires(r *plan.Requires, a *lang.Annotation) {
 	}
 }
 
-// parseSystem parses system= of one @requires annotation. In a section, it applies only to the external steps.
+// parseSystem parses system= and packages= of one @requires annotation. In a section, they apply only to the external steps.
 func (s *scenario) parseSystem(b *graph.Block, a *lang.Annotation) {
+	applies := func(arg *lang.Arg) bool {
+		if !b.IsExternal() && slices.Contains(b.AST.Mods, a) {
+			s.Diags.Add(lang.CodeMisplaced, arg.KeyPos, len(arg.Key), "%s= applies only to Python steps and exec steps", arg.Key).WithHint("move it to such a step")
+		}
+		return b.IsExternal()
+	}
 	switch arg := a.Arg("system"); {
 	case arg == nil:
 	case !plan.IsNodeLabel(arg.Value.Text):
 		s.badValue(arg.Value, "invalid system name %q", arg.Value.Text).WithHint("write a name that runink system list shows")
-	case b.IsExternal():
+	case applies(arg):
 		b.System = arg.Value.Text
-	case slices.Contains(b.AST.Mods, a):
-		s.Diags.Add(lang.CodeMisplaced, arg.KeyPos, len(arg.Key), "system= applies only to Python steps and exec steps").WithHint("move it to such a step")
+	}
+	if arg := a.Arg("packages"); arg != nil && applies(arg) {
+		b.PackagesArg = arg
 	}
 }
 

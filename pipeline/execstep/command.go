@@ -28,9 +28,9 @@ import (
 var runner string
 
 // PythonVariable is the environment variable that selects the interpreter of a local run.
-const PythonVariable = "RUNINK_PYTHON"
+const PythonVariable = plan.PythonVariable
 
-const pythonHint = "install Python 3.10 or later with pyarrow; name the interpreter with python= on the step, or locally with $" + PythonVariable
+const pythonHint = "install Python 3.10 or later, with pyarrow in it or in packages=; name the interpreter with python= on the step, or locally with $" + PythonVariable
 
 // start starts a process, and waits until it has answered an empty batch.
 func (s *step) start(ctx context.Context) (*process, error) {
@@ -66,8 +66,10 @@ func (s *step) commandLine() (args []string, err error) {
 	if s.Script == "" {
 		return args, nil
 	}
-	if len(args) == 0 || s.Host.Local && s.System != "" && isMissing(args[0]) { // The path is meant for the system.
-		args = []string{cmp.Or(os.Getenv(PythonVariable), "python3")}
+	hostPython := os.Getenv(PythonVariable) // In a slice, only `runink dev` sets it.
+	onHost := s.Host.Local || hostPython != ""
+	if len(args) == 0 || onHost && s.System != "" && isMissing(args[0]) { // The path is meant for the system.
+		args = []string{cmp.Or(hostPython, "python3")}
 	}
 	return append(args, "-u", "-B", "-c", runner, s.Script, s.Target, strconv.FormatBool(s.Host.Local)), nil
 }
@@ -91,6 +93,14 @@ func (s *step) environment() ([]string, error) {
 			env = append(env, entry)
 		}
 	}
+	if s.Packages != nil {
+		dir, err := s.packagesDir()
+		if err != nil {
+			return nil, err
+		}
+		env = append(env, "PYTHONPATH="+dir) // The user's own PYTHONPATH would hide what a cluster lacks.
+	}
+	env = append(env, s.pool.gateway.env...)
 	for _, x := range s.Block.Secrets {
 		if value, err := s.Ctx.Secret(x.Path); err == nil {
 			env = append(env, x.Env+"="+value)
@@ -99,6 +109,14 @@ func (s *step) environment() ([]string, error) {
 		}
 	}
 	return env, nil
+}
+
+// packagesDir returns the absolute path of the step's packages.
+func (s *step) packagesDir() (string, error) {
+	if s.Host.Local {
+		return filepath.Abs(filepath.Join(s.Host.Dir, s.Packages.Dir))
+	}
+	return filepath.Abs(filepath.Join(s.Host.Dir, "..", plan.PackagesPath(s.Packages.Digest)))
 }
 
 // metadata returns the metadata of the requests' schema.

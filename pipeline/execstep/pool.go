@@ -22,6 +22,7 @@ type pool struct {
 	log    *slog.Logger
 	// checksExit is true for an exec step, whose program may report a failure only with its exit status.
 	checksExit bool
+	gateway    *gateway
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -43,6 +44,7 @@ func (s *step) newPool() *pool {
 		p.memory = -1
 	}
 	p.checksExit = s.Script == ""
+	p.gateway, p.err = s.openGateway()
 	p.changed.L = &p.mu
 	p.ctx, p.cancel = context.WithCancel(s.Ctx)
 	return p
@@ -152,5 +154,5 @@ func (p *pool) Close() error {
 		})
 	}
 	finishing.Wait()
-	return cmp.Or(failures...)
+	return errs.Join(cmp.Or(failures...), p.gateway.close())
 }

@@ -224,7 +224,8 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 // sandboxSpec returns the sandbox spec for a launch, without the command and descriptors.
 func (k *Keeper) sandboxSpec(spec *LaunchSpec, base int) *sandbox.Spec {
 	box := &sandbox.Spec{
-		Kind: spec.Kind, Host: spec.Host, GPUs: spec.GPUs, System: spec.System, Hostname: spec.Slice, ID: base, Bundle: spec.Bundle, Secrets: spec.Secrets,
+		Kind: spec.Kind, Host: spec.Host, GPUs: spec.GPUs, System: spec.System, SystemDirs: spec.SystemDirs,
+		Hostname: spec.Slice, ID: base, Bundle: spec.Bundle, Secrets: spec.Secrets,
 		TmpBytes: spec.Limits.TmpBytes, FileBytes: spec.Limits.FileBytes, CgroupFD: -1,
 	}
 	// If the cgroup limits the number of processes, do not also set a per-user limit (RLIMIT_NPROC). The cgroup

@@ -43,6 +43,8 @@ type LaunchSpec struct {
 
 	// System is the mount point of a pipeline slice's root file system. Like GPUs, it has its own kinds.
 	System string `json:"system,omitempty"`
+	// SystemDirs lists further directories of the node, which a slice with a System sees read-only at their own paths.
+	SystemDirs []string `json:"system_dirs,omitempty"`
 
 	// Bundle is the absolute path of a directory on the node, which the slice sees read-only at /bundle. Its files
 	// and directories must be world-readable (0555).

@@ -60,6 +60,11 @@ func (l *LaunchSpec) validate(files int) error {
 	if (l.System != "") != l.Kind.HasSystem() || l.System != "" && !filepath.IsAbs(l.System) {
 		return invalid("system", "must be an absolute path for the kinds of pipeline with a system and omitted for all other kinds")
 	}
+	for _, dir := range l.SystemDirs {
+		if l.System == "" || !filepath.IsAbs(dir) || dir != filepath.Clean(dir) || dir == "/" {
+			return invalid("system_dirs", "%q must be a clean absolute path below /, and requires a system", dir)
+		}
+	}
 	if l.GPUs != nil {
 		if err := l.GPUs.Validate(); err != nil {
 			return invalid("gpus", "%w", err)

@@ -101,6 +101,7 @@ func (b *builder) pipelineSystem() ([]pendingMount, []link) {
 		return nil, nil
 	}
 	mounts, links := b.systemMounts(sysDirs(nil), b.spec.System, true)
+	mounts = append(mounts, b.systemDirs...)
 	shm := b.newTmp()
 	b.setAttr("set mount flags of /dev/shm", shm, noSuidNoDev)
 	return append(mounts, pendingMount{tree: shm, path: "/dev/shm"}), links

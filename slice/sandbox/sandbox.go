@@ -5,7 +5,7 @@
 //   - The process sees its bundle (read-only), a private /tmp, five harmless devices, its own processes and its own
 //     network namespace, and nothing else on the node. With Spec.Host it also sees the directories that Host lists,
 //     and with Spec.GPUs it sees the GPU files and part of /sys. With Spec.System it sees that system's
-//     directories, and the same /proc and /sys as a job.
+//     directories, Spec.SystemDirs, and the same /proc and /sys as a job.
 //   - It has no capabilities and cannot gain any, and it cannot make system calls that are useful only for escaping.
 //   - It is in its cgroup from its first instruction.
 //
@@ -74,6 +74,8 @@ type Spec struct {
 	GPUs *GPUs
 	// System is the mount point of a root file system, for a slice without a Host. The slice keeps its own user.
 	System string
+	// SystemDirs lists further directories that a slice with a System sees read-only, at their paths on the node.
+	SystemDirs []string
 
 	Bundle string   // directory on the node
 	Args   []string // Args[0] is a path inside the sandbox
@@ -220,21 +222,27 @@ func (l *Launcher) Start(s *Spec) (*Process, error) {
 		}
 		fds = append(fds, fd)
 	}
-	mnt := -1
+	var mounts []uintptr
 	if os.Geteuid() == 0 {
-		if mnt, err = bundleMount(s.Bundle); err != nil {
-			return nil, err
+		for _, dir := range append([]string{s.Bundle}, s.SystemDirs...) {
+			mnt, err := readOnlyMount(dir)
+			if err != nil {
+				return nil, err
+			}
+			defer unix.Close(mnt)
+			mounts = append(mounts, uintptr(mnt))
 		}
-		defer unix.Close(mnt)
+	} else if len(s.SystemDirs) > 0 {
+		return nil, errors.New("the keeper must be root to add directories to a system")
 	}
 	parentEnd, childEnd, err := socketpair()
 	if err != nil {
 		return nil, err
 	}
 	fds, bundle := append(fds, uintptr(childEnd)), -1
-	if mnt >= 0 {
+	if len(mounts) > 0 {
 		bundle = len(fds)
-		fds = append(fds, uintptr(mnt))
+		fds = append(fds, mounts...)
 	}
 	p := &Process{control: parentEnd, program: compile(s, fds, bundle, filter)}
 	if err := l.clone(s, p); err != nil {
@@ -389,12 +397,12 @@ func rawFD(f *os.File) (uintptr, error) {
 	return n, err
 }
 
-// bundleMount creates a detached, read-only mount of the bundle. The parent creates the mount, because the child
-// runs as an unprivileged user on the node and may not have access to the bundle's directory.
-func bundleMount(dir string) (int, error) {
+// readOnlyMount creates a detached, read-only mount of a directory. The parent creates the mount, because the child
+// runs as an unprivileged user on the node and may not have access to the directory.
+func readOnlyMount(dir string) (int, error) {
 	fd, err := unix.OpenTree(unix.AT_FDCWD, dir, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
-		return -1, fmt.Errorf("bind bundle %s: %w", dir, err)
+		return -1, fmt.Errorf("bind %s: %w", dir, err)
 	}
 	err = unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &unix.MountAttr{
 		Attr_set:    unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV,
@@ -402,7 +410,7 @@ func bundleMount(dir string) (int, error) {
 	})
 	if err != nil {
 		unix.Close(fd)
-		return -1, fmt.Errorf("bind bundle %s read-only: %w", dir, err)
+		return -1, fmt.Errorf("bind %s read-only: %w", dir, err)
 	}
 	return fd, nil
 }

@@ -15,7 +15,8 @@ import (
 // executes the bundle.
 //
 // fds become descriptors 0, 1, 2, …: first the slice's own descriptors, then the control socket, then the bundle's
-// detached mount if there is one. bundle is the descriptor number of that mount, or -1.
+// detached mount if there is one. bundle is the descriptor number of that mount, or -1. The mounts of Spec.SystemDirs
+// follow it.
 func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *program {
 	b := newBuilder(s, &program{
 		childFD:  fds[3+len(s.Files)],
@@ -23,6 +24,9 @@ func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *prog
 		calls:    make([]call, 0, 256+2*len(fds)), // roughly the final size
 	})
 	b.bundle = num(bundle)
+	for i, dir := range s.SystemDirs {
+		b.systemDirs = append(b.systemDirs, pendingMount{tree: num(bundle + 1 + i), path: dir})
+	}
 	host := []byte(s.Hostname)
 	if s.Host != nil {
 		host = []byte(s.Host.Name)
@@ -100,6 +104,8 @@ type builder struct {
 	user   int   // the slice's uid inside the namespace
 	group  int   // the slice's gid inside the namespace
 	bundle value // detached mount of the bundle; -1 if the parent could not create the mount, in which case the child binds spec.Bundle
+
+	systemDirs []pendingMount
 }
 
 func (b *builder) guardDisabled(guard string) bool {

@@ -55,6 +55,10 @@ build/python:
 	@command -v micromamba >/dev/null || { echo "pyarrow comes from conda-forge: install micromamba first" >&2; exit 1; }
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.13 pyarrow=25.0.0 numpy=2.5.4 pandas mypy=1.20.0 ruff=0.16.9
 
+build/pypdf:
+	@command -v micromamba >/dev/null || { echo "pypdf comes from conda-forge: install micromamba first" >&2; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.13 pypdf=6.14.2
+
 build/records:
 	@command -v micromamba >/dev/null || { echo "fastavro and openpyxl come from conda-forge: install micromamba first" >&2; exit 1; }
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.13 fastavro=1.12.1 openpyxl=3.1.5

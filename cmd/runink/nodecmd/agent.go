@@ -40,6 +40,7 @@ import (
 type agentFlags struct {
 	config, nodeDir, dir, keeper, engine, netFile, settings string
 	exclusive, unenforced, host, jobs, submitOnly           bool
+	hostSystem                                              bool
 	ownUser                                                 uint32
 	advertise                                               []string
 }
@@ -65,6 +66,7 @@ func newAgentCmd() *cobra.Command {
 	fl.BoolVar(&f.jobs, "jobs", false, "run batch jobs and serve Slurm commands from local users, as --host does")
 	fl.BoolVar(&f.submitOnly, "submit-only", false, "with --host or --jobs: serve the Slurm commands, and run no slices")
 	fl.Uint32Var(&f.ownUser, "own-user", 0, "recorded `UID` that represents the user who runs this node, as under runink dev")
+	fl.BoolVar(&f.hostSystem, "host-system", false, "run Python and exec steps that have no system with this machine's programs, as under runink dev")
 	fl.StringVar(&f.settings, "settings", "/etc/runink", "directory with a host's GPU list and hooks")
 	fl.StringSliceVar(&f.advertise, "advertise", nil, "with --host: addresses at which other machines can reach this one (default: those of its interfaces)")
 	fl.BoolVar(&f.unenforced, "unenforced", false, "run even if the kernel has no WireGuard; connected slices are then placed here only if they all run on this node")
@@ -147,7 +149,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 		func(_ pki.Identity, chain []*x509.Certificate) error { return dir.Trusts(chain) })
 	config := agent.Config{
 		Jobs:     agentjob.Config{Host: f.host || f.jobs, OwnUser: f.ownUser, Hooks: !cfg.Role.Control(), Peers: peers},
-		Settings: f.settings, Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateExpiries(dir) },
+		Settings: f.settings, HostSystem: f.hostSystem, Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateExpiries(dir) },
 		Node: cfg.Node, Dir: f.dir, Engine: f.engine, Prefix: prefix, TimeScale: cfg.TimeScale,
 		Version: buildinfo.Read().Version, Image: info.Version, Addresses: addresses,
 		NotEnforced: notEnforced, Failing: func() []string { return netbootFailures(cfg, nodecfg.StatusDir) },

@@ -48,7 +48,7 @@ func Check(d model.Directory, r barn.Reader, s *model.Spec) error {
 	if err := RequireStored(r, op, "bundle_digest", s.Herd, s.BundleDigest, -1); err != nil {
 		return err
 	}
-	for _, in := range s.Inputs {
+	for _, in := range s.Uploads() {
 		if err := RequireStored(r, op, "inputs."+in.Block, s.Herd, in.Digest, in.Size); err != nil {
 			return err
 		}

@@ -133,6 +133,14 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 				uri = in.Uri
 			}
 			s.Inputs = append(s.Inputs, model.Input{Block: b.Name, Digest: in.Digest, Size: in.Size, File: in.File, URI: uri})
+		case plan.KindStep:
+			if b.Packages() == nil {
+				continue
+			}
+			if err := addPackages(s, &b, inputByBlock[b.Name]); err != nil {
+				return err
+			}
+			delete(inputByBlock, b.Name)
 		case plan.KindSink, plan.KindDLQ, plan.KindAnnotations:
 			if !isSupported {
 				return errs.E(errs.Unimplemented, op, "sink %s writes %s, but a cluster supports only file:// outputs", b.Name, uri).WithField("bundle_digest")

@@ -25,9 +25,26 @@ func TestPinSystems(t *testing.T) {
 	} {
 		p := &plan.Plan{Blocks: []plan.Block{{Name: "a", Step: &plan.Step{External: &c.step}}}, Slices: []plan.Slice{{Blocks: []string{"a"}}}}
 		s := &model.Spec{Linked: true, Slices: make([]model.SliceSpec, 1)}
-		err := PinSystems(d, nil, s, p)
+		err := PinSystems(d, nil, s, p, false)
 		if (err != nil) != c.rejected || slices.Contains(s.InputBlobs(), "ml") != c.pinned || slices.Contains(s.Slices[0].Labels, "pool=gpu") != c.pinned {
 			t.Errorf("%s: got %+v, %v", name, s.Slices[0], err)
+		}
+	}
+}
+
+func TestPackagesMustBeAnInput(t *testing.T) {
+	step := &plan.Block{Name: "a", Step: &plan.Step{External: &plan.External{Packages: &plan.Packages{Dir: "lib", Digest: "sha256:1", Size: 7}}}}
+	for name, c := range map[string]struct {
+		input    *apiv1.RunInput
+		accepted bool
+	}{
+		"no input":        {},
+		"another archive": {input: &apiv1.RunInput{Digest: "sha256:2"}},
+		"the archive":     {input: &apiv1.RunInput{Digest: "sha256:1"}, accepted: true},
+	} {
+		s := &model.Spec{}
+		if err := addPackages(s, step, c.input); (err == nil) != c.accepted || slices.Contains(s.InputBlobs(), "sha256:1") != c.accepted {
+			t.Errorf("%s: the run keeps %v: %v", name, s.InputBlobs(), err)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (c Control) ReplacePart(tx *barn.Tx, run, block, oldDigest string, replacem
 	if err != nil {
 		return err
 	}
-	needed := oldDigest == spec.BundleDigest || slices.ContainsFunc(spec.Inputs, func(in model.Input) bool { return in.Digest == oldDigest })
+	needed := oldDigest == spec.BundleDigest || slices.ContainsFunc(spec.Uploads(), func(in model.Input) bool { return in.Digest == oldDigest })
 	replace := func(parts []model.Part) (changed bool) {
 		for i := range parts {
 			if p := &parts[i]; p.Block == block && p.Digest == oldDigest {

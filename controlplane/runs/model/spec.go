@@ -63,6 +63,9 @@ type Spec struct {
 	// together with Identity.
 	PositionSuffixes map[string]string `json:"position_suffixes,omitempty"`
 
+	// Packages lists the archives of Python packages, each under the name of its step. Such a plan has version 5.
+	Packages []Input `json:"packages,omitempty"`
+
 	// TableReads lists the sources that read managed tables.
 	TableReads []TableRead `json:"table_reads,omitempty"`
 
@@ -163,10 +166,13 @@ func (s *Spec) UsesExternalSystems() bool {
 	})
 }
 
-// InputBlobs returns the digests of the blobs that a pipeline needs to start: its bundle, inputs and systems.
+// Uploads returns the inputs of the submission: the files of sources, and the packages of steps.
+func (s *Spec) Uploads() []Input { return slices.Concat(s.Inputs, s.Packages) }
+
+// InputBlobs returns the digests of the blobs that a pipeline needs to start: its bundle, inputs, packages and systems.
 func (s *Spec) InputBlobs() []string {
 	digests := []string{s.BundleDigest}
-	for _, in := range s.Inputs {
+	for _, in := range s.Uploads() {
 		digests = append(digests, in.Digest)
 	}
 	for i := range s.Slices {

@@ -12,8 +12,8 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// parseEgress parses the @egress annotations of a block. Only Go steps can have them. A connector needs none,
-// because its hosts are taken from its URI.
+// parseEgress parses the @egress annotations of a block. Only steps with user code can have them. A connector needs
+// none, because its hosts are taken from its URI.
 func parseEgress(g *graph.Graph, b *graph.Block) {
 	for _, m := range b.AST.Mod("egress") {
 		arg := m.Positional(0)
@@ -22,10 +22,7 @@ func parseEgress(g *graph.Graph, b *graph.Block) {
 		case b.Kind != plan.KindStep:
 			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@egress is not allowed on a @%s", b.Kind).
 				WithHint("remove it; a source or sink connects to the host in its URI")
-		case b.IsExternal():
-			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@egress is not supported on Python steps and exec steps").
-				WithHint("put models in files= or in the system, and call services from a Go step or with @llm")
-		case b.IsBuiltin():
+		case b.IsBuiltin() && !b.IsExternal():
 			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@egress is not allowed on built-in step %s, which makes no connections", b.Name).
 				WithHint("move it to the Go step that connects")
 		case slices.Contains(b.Egress, arg.Value.Text):

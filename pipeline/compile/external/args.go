@@ -41,6 +41,12 @@ func Parse(g *graph.Graph, b *graph.Block, dir string) map[string][]byte {
 	if p.step.Script == "" && len(p.step.Command) == 0 {
 		g.Diags.Add(lang.CodeValue, b.Pos, b.Width(), "step %q requires command=", b.Name).WithHint(`write command=["./score", "--fast"]`)
 	}
+	if b.PackagesArg != nil {
+		p.addPackages(b.PackagesArg.Value)
+	}
+	if len(b.Egress) > 0 {
+		g.NeedsV5 = true
+	}
 	if b.UsesGPUs { // Each process would load its own copy of the model into the GPU.
 		p.step.Processes = cmp.Or(p.step.Processes, 1)
 	}

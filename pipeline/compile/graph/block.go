@@ -16,8 +16,9 @@ import (
 // Block is a block that is being compiled.
 type Block struct {
 	plan.Block
-	UsesGPUs     bool   // the @requires of the block or its section requests GPUs
-	System       string // from the same annotations
+	UsesGPUs     bool      // the @requires of the block or its section requests GPUs
+	System       string    // from the same annotations
+	PackagesArg  *lang.Arg // likewise; nil if they have no packages=
 	AST          *lang.Block
 	Index        int // position in the file, counted in blocks
 	NamedByURI   bool
