@@ -108,7 +108,7 @@ func (m *Manager) Release(ctx context.Context, v barn.View, principal string, re
 	case checkpoint.HasReleasableSources(p) && v.Has(feature.StreamRelease):
 		var run *apiv1.Run
 		if run, err = m.submit(ctx, principal, &apiv1.SubmitRunRequest{
-			RequestId: req.RequestId, Herd: last.Herd, BundleDigest: last.BundleDigest, Params: last.Params, Inputs: inputsOf(last), Terms: termsOf(last), Reread: true,
+			RequestId: req.RequestId, Herd: last.Herd, BundleDigest: last.BundleDigest, Params: last.Params, Inputs: inputsOf(last), Terms: termsOfSuccessor(last), Reread: true,
 		}, submitOptions{releaseOnly: true}); err == nil {
 			return &apiv1.ReleaseStreamResponse{Run: run.Id}, nil
 		}

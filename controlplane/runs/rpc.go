@@ -158,6 +158,9 @@ func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequ
 		return nil, errs.E(errs.Unimplemented, "submit run", "streaming pipelines require state version 3").WithField("bundle_digest").
 			WithHint("upgrade all control nodes")
 	}
+	if p.Stream != nil && len(req.Terms.GetDependencies()) > 0 && !v.Has(feature.StreamDependencies) {
+		return nil, feature.StreamDependencies.Missing("a streaming pipeline with dependencies").WithField("terms.dependencies")
+	}
 	p = p.Scaled(opts.copies)
 	s, err := admission.NewSpec(req, p)
 	if err == nil {

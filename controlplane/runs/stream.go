@@ -80,6 +80,16 @@ func (m *Manager) addStream(v barn.View, spec *model.Spec, st *model.State, out 
 	return err
 }
 
+// termsOfSuccessor returns the scheduling options for a run that the cluster submits to continue a stream. It has no
+// dependencies, because the runs that they name may have been deleted.
+func termsOfSuccessor(old *model.Spec) *apiv1.RunTerms {
+	terms := termsOf(old)
+	if terms != nil {
+		terms.Dependencies, terms.AnyDependency = nil, false
+	}
+	return terms
+}
+
 // rescale replaces a run with a new run that has the given slice counts, provided that the cluster has capacity for
 // the additional slices. The new run is submitted on behalf of the old run's owner.
 func (m *Manager) rescale(ctx context.Context, old *model.Spec, copies map[string]int32) error {
@@ -89,7 +99,7 @@ func (m *Manager) rescale(ctx context.Context, old *model.Spec, copies map[strin
 	}
 	req := &apiv1.SubmitRunRequest{
 		RequestId: rand.Text(), Herd: old.Herd, BundleDigest: old.BundleDigest, Params: old.Params, Inputs: inputsOf(old),
-		Terms: termsOf(old), Stream: &apiv1.StreamChange{Replace: true},
+		Terms: termsOfSuccessor(old), Stream: &apiv1.StreamChange{Replace: true},
 	}
 	p, err := m.Plan(ctx, old.BundleDigest)
 	if err != nil {

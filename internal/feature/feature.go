@@ -94,6 +94,8 @@ const (
 	SpareVoters     Feature = 5 // the leader chooses which control nodes vote
 	Rollouts        Feature = 5 // the leader upgrades and reboots groups of nodes
 	StateIdentity   Feature = 5 // positions, checkpoints and row counts record the sources and sinks of their pipeline
+
+	StreamDependencies Feature = 5 // a streaming run can wait for other runs and jobs
 )
 
 // Version returns the state version that introduced the feature.

@@ -22,8 +22,9 @@ func addStream(s *model.Spec, p *plan.Plan, req *apiv1.SubmitRunRequest) error {
 		return nil
 	case change.GetRollback() && req.Reread:
 		return errs.E(errs.Invalid, op, "cannot both roll back and start from scratch").WithField("reread").WithHint("remove --rollback or --reread")
-	case len(req.GetTerms().GetDependencies()) > 0:
-		return errs.E(errs.Unimplemented, op, "a streaming pipeline cannot have dependencies").WithField("terms.dependencies").WithHint("remove --dependency")
+	case change.GetReplace() && len(req.GetTerms().GetDependencies()) > 0:
+		return errs.E(errs.Invalid, op, "a run with dependencies cannot replace another, because the stream would stop while it waits").
+			WithField("terms.dependencies").WithHint("wait for the dependencies with `runink watch`, or stop the stream first and remove --replace")
 	}
 	layout, err := checkpoint.LayoutOf(p, s.Expand)
 	if err != nil {

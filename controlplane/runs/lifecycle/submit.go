@@ -36,11 +36,10 @@ func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p Submission) (Submitted, error)
 		}
 	}
 	err := recordRun(tx, s)
-	switch {
-	case err != nil:
-	case s.Stream != nil:
+	if err == nil && s.Stream != nil {
 		err = h.attachStream(tx, m, s)
-	case len(s.Dependencies) > 0:
+	}
+	if err == nil && len(s.Dependencies) > 0 { // A stream keeps its pipeline's name while it waits.
 		err = h.blockOnDependencies(tx, s)
 	}
 	return Submitted{Run: s.ID}, err
