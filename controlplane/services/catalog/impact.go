@@ -39,7 +39,7 @@ func (s *Server) warnings(ctx context.Context, run *v1.Run) ([]string, error) {
 	}
 	req := dataset.CheckRequest(run.GetHerd(), p, run.GetParams())
 	req.Ports = slices.DeleteFunc(req.Ports, func(port *v1.CatalogPort) bool {
-		return strings.HasPrefix(port.GetUri(), "file://"+plan.QueryResultDir)
+		return plan.IsQueryResult(port.GetUri())
 	})
 	impacts, err := impactsOf(v, req)
 	return append(stale, dataset.Warnings(impacts)...), err

@@ -11,6 +11,7 @@ import (
 	"unique"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/plan"
 )
 
 // index is an inverted index that finds datasets by word substrings. It is not safe for concurrent use.
@@ -99,6 +100,9 @@ func (e *entry) labels() (tags, terms []string) {
 // put adds or updates an entry. Most runs change only the entry's timestamp, in which case the index is left
 // unchanged.
 func (x *index) put(key string, e *entry) {
+	if plan.IsQueryResult(e.URI) { // The catalog has it only for its PII marks.
+		return
+	}
 	var h maphash.Hash
 	h.SetSeed(x.seed)
 	e.searchableTexts(func(text string, _ posting) { h.WriteString(text); h.WriteByte(0) })

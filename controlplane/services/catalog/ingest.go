@@ -151,6 +151,7 @@ func (s *Server) collectRun(ctx context.Context, v barn.View, run string, b *ing
 		blocks = governance.Blocks(p)
 	}
 	lastRun := pipeline{Time: rec.Time, Run: run, Bundle: spec.BundleDigest, Read: map[string]string{}, Written: map[string]string{}}
+	isAdHoc := slices.ContainsFunc(rec.Nodes, func(n governance.Node) bool { return n.Written && plan.IsQueryResult(n.Name) })
 	for i, n := range rec.Nodes {
 		if n.Kind != governance.KindDataset {
 			continue
@@ -164,6 +165,10 @@ func (s *Server) collectRun(ctx context.Context, v barn.View, run string, b *ing
 			u.lateMarks = p.AddedMarks(built, u.Contract)
 			u.Masked = p.WritesPII(blocks[i]) && (blocks[i].Mask || spec.Mask) && u.lateMarks == nil
 		}
+		// A user may save a printed result and upload it later. Its marks must then be found by its content.
+		if isAdHoc && !(u.Written && slices.ContainsFunc(u.Fields, func(f plan.Field) bool { return f.PII != "" })) {
+			continue
+		}
 		if len(u.URI) > dataset.MaxURI {
 			s.host.Log.Warn("dataset omitted from the catalog: URI is too long", "run", run, "limit", dataset.MaxURI)
 			continue
@@ -173,7 +178,9 @@ func (s *Server) collectRun(ctx context.Context, v barn.View, run string, b *ing
 		}
 		b.Uses, lastRun.datasets(n.Written)[u.User.Template] = append(b.Uses, u), u.URI
 	}
-	b.Pipelines[pipelineKey(rec.Herd, rec.Name)] = lastRun
+	if !isAdHoc {
+		b.Pipelines[pipelineKey(rec.Herd, rec.Name)] = lastRun
+	}
 	return nil
 }
 
