@@ -9,6 +9,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/filearchive"
+	"github.com/runink/runink/internal/plan"
 )
 
 // openInput returns the one file in which a slice receives an input, and its size.
@@ -32,12 +33,27 @@ func (t pipelineSlice) filesOf(ctx context.Context, in *apiv1.InputFile) ([]*api
 		return []*apiv1.TableFile{{Digest: in.Digest, Size: in.Size}}, nil
 	}
 	run, _, _ := t.Key()
+	if in.Uri == plan.AnnotationsURI {
+		return t.annotationFiles(ctx, run)
+	}
 	var resp *apiv1.TableFilesResponse
 	err := t.RetryWhilePlaced(ctx, "list the files of "+in.Uri, func(ctx context.Context) (err error) {
 		resp, err = apiv1.NewTableServiceClient(t.node.API()).Files(ctx, &apiv1.TableFilesRequest{Run: run, Block: in.Block})
 		return err
 	})
 	return resp.GetFiles(), err
+}
+
+func (t pipelineSlice) annotationFiles(ctx context.Context, run string) ([]*apiv1.TableFile, error) {
+	var snapshot *apiv1.AnnotationSnapshot
+	err := t.RetryWhilePlaced(ctx, "take a snapshot of the annotations", func(ctx context.Context) (err error) {
+		snapshot, err = apiv1.NewAnnotationServiceClient(t.node.API()).Snapshot(ctx, &apiv1.AnnotationSnapshotRequest{Run: run})
+		return err
+	})
+	if err != nil || snapshot.Size == 0 { // An empty file would be an error, but a table may have no files.
+		return nil, err
+	}
+	return []*apiv1.TableFile{{Digest: snapshot.Digest, Size: snapshot.Size}}, nil
 }
 
 // archive copies the files of a table into an unlinked archive, because a slice can inherit only a few descriptors.

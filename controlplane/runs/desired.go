@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -134,6 +135,9 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 		if slices.Contains(sl.Sources, read.Block) {
 			a.Inputs = append(a.Inputs, &apiv1.InputFile{Block: read.Block, Uri: read.URI(), Table: true})
 		}
+	}
+	for _, block := range spec.AnnotationSources(sl) {
+		a.Inputs = append(a.Inputs, &apiv1.InputFile{Block: block, Uri: plan.AnnotationsURI, Table: true})
 	}
 	a.List, a.System = sl.List, sl.System
 	if sl.Resume && !spec.Reread {

@@ -45,6 +45,9 @@ func (m *Manager) NeedsBlob(r barn.Reader, node, run, digest string) (bool, erro
 		if readsTableFile(r, spec, s, digest) {
 			return true, nil
 		}
+		if len(spec.AnnotationSources(s)) > 0 && artifacts.IsReferencedBy(r, digest, model.AnnotationSnapshotOwner(run)) {
+			return true, nil
+		}
 		if s.Publish != "" {
 			st, err := m.tables.State(r, run)
 			if err != nil {

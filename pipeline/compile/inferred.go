@@ -27,6 +27,12 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		s.Diags.Add(lang.CodeContract, pos, width, "source %q has no @contract, and %s", b.Name, reason).WithHint(hint, args...)
 		return nil
 	}
+	switch {
+	case b.Format == plan.BlobFormat:
+		return s.blobSchema(b)
+	case b.URI == plan.AnnotationsURI:
+		return s.annotationsSchema(b)
+	}
 	s.applyReadAlternatives(b)
 	if b.URI == "-" && b.IsStreaming() {
 		return fail("its columns cannot be inferred from standard input with follow=true", "add a contract; `runink contract infer FILE` generates one from a sample file")

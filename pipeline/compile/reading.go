@@ -33,6 +33,9 @@ var formatKeys = map[string]string{"bytes": "parquet", "sheet": "xlsx", "element
 func (s *scenario) parseReadOptions(b *graph.Block) {
 	var r plan.ReadOptions
 	hasOptions := false
+	if b.Format == plan.BlobFormat {
+		s.checkBlobSource(b)
+	}
 	if b.Format == "csv" && b.Connector == nil && b.AST.Head.Arg("widths") != nil && b.AST.Head.Arg("format") == nil {
 		b.Format = "fixed" // for a file such as report.txt
 	}

@@ -53,6 +53,8 @@ type Column struct {
 type Source struct {
 	Columns     []Column
 	ReadOptions plan.ReadOptions
+	// Path is the file's path as the pipeline would name it. ForFile sets it.
+	Path string
 	// Sampled is set for a source without a contract. It holds the column names that were found when the files were
 	// sampled, normalised with plan.NormalizeName, so that readers can report any other column as ignored. It is nil
 	// for a source with a contract, because a contract omits columns on purpose.

@@ -13,11 +13,12 @@ import (
 
 // ForFile returns the source for reading the file at path, whose directory names may supply partition columns.
 func (s *Source) ForFile(path string) *Source {
+	out := *s
+	out.Path = path
 	partitions := plan.Partitions(path)
 	if len(partitions) == 0 {
-		return s
+		return &out
 	}
-	out := *s
 	out.Columns = slices.Clone(s.Columns)
 	for _, p := range partitions {
 		i := slices.IndexFunc(out.Columns, func(c Column) bool { return plan.FoldName(c.Name) == plan.FoldName(p.Name) })

@@ -105,6 +105,8 @@ func tablePath(b *plan.Block, dir tabledir.Dir) (string, error) {
 	switch {
 	case b.Kind == plan.KindSink:
 		return dir.Incoming(name), nil
+	case name == plan.AnnotationsTable:
+		return "", errs.E(errs.Unimplemented, "", "only a cluster has table %s", name).WithHint("run the pipeline or query with --herd, for example on `runink dev`")
 	case b.TableVersion != 0:
 		return "", errs.E(errs.Unimplemented, "", "a local table keeps only its latest version").WithHint("remove version=, or run the pipeline in a cluster")
 	}

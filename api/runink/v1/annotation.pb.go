@@ -7,13 +7,14 @@
 package runinkv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -882,6 +883,102 @@ func (x *AnnotationStore) GetProblem() string {
 	return ""
 }
 
+type AnnotationSnapshotRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"` // run ID
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnotationSnapshotRequest) Reset() {
+	*x = AnnotationSnapshotRequest{}
+	mi := &file_runink_v1_annotation_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnotationSnapshotRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnotationSnapshotRequest) ProtoMessage() {}
+
+func (x *AnnotationSnapshotRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_annotation_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnotationSnapshotRequest.ProtoReflect.Descriptor instead.
+func (*AnnotationSnapshotRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_annotation_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *AnnotationSnapshotRequest) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+type AnnotationSnapshot struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"` // digest of a blob of JSON lines
+	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`    // in bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnotationSnapshot) Reset() {
+	*x = AnnotationSnapshot{}
+	mi := &file_runink_v1_annotation_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnotationSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnotationSnapshot) ProtoMessage() {}
+
+func (x *AnnotationSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_annotation_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnotationSnapshot.ProtoReflect.Descriptor instead.
+func (*AnnotationSnapshot) Descriptor() ([]byte, []int) {
+	return file_runink_v1_annotation_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *AnnotationSnapshot) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *AnnotationSnapshot) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 var File_runink_v1_annotation_proto protoreflect.FileDescriptor
 
 const file_runink_v1_annotation_proto_rawDesc = "" +
@@ -961,13 +1058,19 @@ const file_runink_v1_annotation_proto_rawDesc = "" +
 	"\x0fAnnotationStore\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1a\n" +
 	"\bembedded\x18\x02 \x01(\x03R\bembedded\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem2\x9f\x03\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"6\n" +
+	"\x19AnnotationSnapshotRequest\x12\x19\n" +
+	"\x03run\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x03run\"@\n" +
+	"\x12AnnotationSnapshot\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size2\xf0\x03\n" +
 	"\x11AnnotationService\x12M\n" +
 	"\x04List\x12!.runink.v1.ListAnnotationsRequest\x1a\".runink.v1.ListAnnotationsResponse\x12J\n" +
 	"\x03Add\x12 .runink.v1.AddAnnotationsRequest\x1a!.runink.v1.AddAnnotationsResponse\x12S\n" +
 	"\x06Delete\x12#.runink.v1.DeleteAnnotationsRequest\x1a$.runink.v1.DeleteAnnotationsResponse\x12L\n" +
 	"\bSetStore\x12$.runink.v1.SetAnnotationStoreRequest\x1a\x1a.runink.v1.AnnotationStore\x12L\n" +
-	"\bGetStore\x12$.runink.v1.GetAnnotationStoreRequest\x1a\x1a.runink.v1.AnnotationStoreB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\bGetStore\x12$.runink.v1.GetAnnotationStoreRequest\x1a\x1a.runink.v1.AnnotationStore\x12O\n" +
+	"\bSnapshot\x12$.runink.v1.AnnotationSnapshotRequest\x1a\x1d.runink.v1.AnnotationSnapshotB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_annotation_proto_rawDescOnce sync.Once
@@ -981,28 +1084,33 @@ func file_runink_v1_annotation_proto_rawDescGZIP() []byte {
 	return file_runink_v1_annotation_proto_rawDescData
 }
 
-var file_runink_v1_annotation_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
-var file_runink_v1_annotation_proto_goTypes = []any{
-	(*Annotation)(nil),                // 0: runink.v1.Annotation
-	(*AnnotatedData)(nil),             // 1: runink.v1.AnnotatedData
-	(*AnnotationFilter)(nil),          // 2: runink.v1.AnnotationFilter
-	(*ListAnnotationsRequest)(nil),    // 3: runink.v1.ListAnnotationsRequest
-	(*ListAnnotationsResponse)(nil),   // 4: runink.v1.ListAnnotationsResponse
-	(*AddAnnotationsRequest)(nil),     // 5: runink.v1.AddAnnotationsRequest
-	(*AddAnnotationsResponse)(nil),    // 6: runink.v1.AddAnnotationsResponse
-	(*DeleteAnnotationsRequest)(nil),  // 7: runink.v1.DeleteAnnotationsRequest
-	(*DeleteAnnotationsResponse)(nil), // 8: runink.v1.DeleteAnnotationsResponse
-	(*SetAnnotationStoreRequest)(nil), // 9: runink.v1.SetAnnotationStoreRequest
-	(*GetAnnotationStoreRequest)(nil), // 10: runink.v1.GetAnnotationStoreRequest
-	(*AnnotationStore)(nil),           // 11: runink.v1.AnnotationStore
-	(*timestamppb.Timestamp)(nil),     // 12: google.protobuf.Timestamp
-}
+var (
+	file_runink_v1_annotation_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+	file_runink_v1_annotation_proto_goTypes  = []any{
+		(*Annotation)(nil),                // 0: runink.v1.Annotation
+		(*AnnotatedData)(nil),             // 1: runink.v1.AnnotatedData
+		(*AnnotationFilter)(nil),          // 2: runink.v1.AnnotationFilter
+		(*ListAnnotationsRequest)(nil),    // 3: runink.v1.ListAnnotationsRequest
+		(*ListAnnotationsResponse)(nil),   // 4: runink.v1.ListAnnotationsResponse
+		(*AddAnnotationsRequest)(nil),     // 5: runink.v1.AddAnnotationsRequest
+		(*AddAnnotationsResponse)(nil),    // 6: runink.v1.AddAnnotationsResponse
+		(*DeleteAnnotationsRequest)(nil),  // 7: runink.v1.DeleteAnnotationsRequest
+		(*DeleteAnnotationsResponse)(nil), // 8: runink.v1.DeleteAnnotationsResponse
+		(*SetAnnotationStoreRequest)(nil), // 9: runink.v1.SetAnnotationStoreRequest
+		(*GetAnnotationStoreRequest)(nil), // 10: runink.v1.GetAnnotationStoreRequest
+		(*AnnotationStore)(nil),           // 11: runink.v1.AnnotationStore
+		(*AnnotationSnapshotRequest)(nil), // 12: runink.v1.AnnotationSnapshotRequest
+		(*AnnotationSnapshot)(nil),        // 13: runink.v1.AnnotationSnapshot
+		(*timestamppb.Timestamp)(nil),     // 14: google.protobuf.Timestamp
+	}
+)
+
 var file_runink_v1_annotation_proto_depIdxs = []int32{
-	12, // 0: runink.v1.Annotation.timestamp:type_name -> google.protobuf.Timestamp
+	14, // 0: runink.v1.Annotation.timestamp:type_name -> google.protobuf.Timestamp
 	1,  // 1: runink.v1.Annotation.annotated_data_ref:type_name -> runink.v1.AnnotatedData
 	1,  // 2: runink.v1.AnnotationFilter.annotated_data_ref:type_name -> runink.v1.AnnotatedData
-	12, // 3: runink.v1.AnnotationFilter.since:type_name -> google.protobuf.Timestamp
-	12, // 4: runink.v1.AnnotationFilter.until:type_name -> google.protobuf.Timestamp
+	14, // 3: runink.v1.AnnotationFilter.since:type_name -> google.protobuf.Timestamp
+	14, // 4: runink.v1.AnnotationFilter.until:type_name -> google.protobuf.Timestamp
 	2,  // 5: runink.v1.ListAnnotationsRequest.filter:type_name -> runink.v1.AnnotationFilter
 	0,  // 6: runink.v1.ListAnnotationsResponse.annotations:type_name -> runink.v1.Annotation
 	0,  // 7: runink.v1.AddAnnotationsRequest.annotations:type_name -> runink.v1.Annotation
@@ -1012,13 +1120,15 @@ var file_runink_v1_annotation_proto_depIdxs = []int32{
 	7,  // 11: runink.v1.AnnotationService.Delete:input_type -> runink.v1.DeleteAnnotationsRequest
 	9,  // 12: runink.v1.AnnotationService.SetStore:input_type -> runink.v1.SetAnnotationStoreRequest
 	10, // 13: runink.v1.AnnotationService.GetStore:input_type -> runink.v1.GetAnnotationStoreRequest
-	4,  // 14: runink.v1.AnnotationService.List:output_type -> runink.v1.ListAnnotationsResponse
-	6,  // 15: runink.v1.AnnotationService.Add:output_type -> runink.v1.AddAnnotationsResponse
-	8,  // 16: runink.v1.AnnotationService.Delete:output_type -> runink.v1.DeleteAnnotationsResponse
-	11, // 17: runink.v1.AnnotationService.SetStore:output_type -> runink.v1.AnnotationStore
-	11, // 18: runink.v1.AnnotationService.GetStore:output_type -> runink.v1.AnnotationStore
-	14, // [14:19] is the sub-list for method output_type
-	9,  // [9:14] is the sub-list for method input_type
+	12, // 14: runink.v1.AnnotationService.Snapshot:input_type -> runink.v1.AnnotationSnapshotRequest
+	4,  // 15: runink.v1.AnnotationService.List:output_type -> runink.v1.ListAnnotationsResponse
+	6,  // 16: runink.v1.AnnotationService.Add:output_type -> runink.v1.AddAnnotationsResponse
+	8,  // 17: runink.v1.AnnotationService.Delete:output_type -> runink.v1.DeleteAnnotationsResponse
+	11, // 18: runink.v1.AnnotationService.SetStore:output_type -> runink.v1.AnnotationStore
+	11, // 19: runink.v1.AnnotationService.GetStore:output_type -> runink.v1.AnnotationStore
+	13, // 20: runink.v1.AnnotationService.Snapshot:output_type -> runink.v1.AnnotationSnapshot
+	15, // [15:21] is the sub-list for method output_type
+	9,  // [9:15] is the sub-list for method input_type
 	9,  // [9:9] is the sub-list for extension type_name
 	9,  // [9:9] is the sub-list for extension extendee
 	0,  // [0:9] is the sub-list for field type_name
@@ -1037,7 +1147,7 @@ func file_runink_v1_annotation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_annotation_proto_rawDesc), len(file_runink_v1_annotation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

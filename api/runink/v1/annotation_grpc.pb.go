@@ -8,6 +8,7 @@ package runinkv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -24,6 +25,7 @@ const (
 	AnnotationService_Delete_FullMethodName   = "/runink.v1.AnnotationService/Delete"
 	AnnotationService_SetStore_FullMethodName = "/runink.v1.AnnotationService/SetStore"
 	AnnotationService_GetStore_FullMethodName = "/runink.v1.AnnotationService/GetStore"
+	AnnotationService_Snapshot_FullMethodName = "/runink.v1.AnnotationService/Snapshot"
 )
 
 // AnnotationServiceClient is the client API for AnnotationService service.
@@ -43,6 +45,9 @@ type AnnotationServiceClient interface {
 	SetStore(ctx context.Context, in *SetAnnotationStoreRequest, opts ...grpc.CallOption) (*AnnotationStore, error)
 	// GetStore returns where annotations are stored.
 	GetStore(ctx context.Context, in *GetAnnotationStoreRequest, opts ...grpc.CallOption) (*AnnotationStore, error)
+	// Snapshot returns the blob that a run reads as the table system.annotations. The first call for a run creates it.
+	// The calling node must have a slice with such a source. It requires state version 5.
+	Snapshot(ctx context.Context, in *AnnotationSnapshotRequest, opts ...grpc.CallOption) (*AnnotationSnapshot, error)
 }
 
 type annotationServiceClient struct {
@@ -103,6 +108,16 @@ func (c *annotationServiceClient) GetStore(ctx context.Context, in *GetAnnotatio
 	return out, nil
 }
 
+func (c *annotationServiceClient) Snapshot(ctx context.Context, in *AnnotationSnapshotRequest, opts ...grpc.CallOption) (*AnnotationSnapshot, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AnnotationSnapshot)
+	err := c.cc.Invoke(ctx, AnnotationService_Snapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AnnotationServiceServer is the server API for AnnotationService service.
 // All implementations must embed UnimplementedAnnotationServiceServer
 // for forward compatibility.
@@ -120,6 +135,9 @@ type AnnotationServiceServer interface {
 	SetStore(context.Context, *SetAnnotationStoreRequest) (*AnnotationStore, error)
 	// GetStore returns where annotations are stored.
 	GetStore(context.Context, *GetAnnotationStoreRequest) (*AnnotationStore, error)
+	// Snapshot returns the blob that a run reads as the table system.annotations. The first call for a run creates it.
+	// The calling node must have a slice with such a source. It requires state version 5.
+	Snapshot(context.Context, *AnnotationSnapshotRequest) (*AnnotationSnapshot, error)
 	mustEmbedUnimplementedAnnotationServiceServer()
 }
 
@@ -133,17 +151,25 @@ type UnimplementedAnnotationServiceServer struct{}
 func (UnimplementedAnnotationServiceServer) List(context.Context, *ListAnnotationsRequest) (*ListAnnotationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
 }
+
 func (UnimplementedAnnotationServiceServer) Add(context.Context, *AddAnnotationsRequest) (*AddAnnotationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Add not implemented")
 }
+
 func (UnimplementedAnnotationServiceServer) Delete(context.Context, *DeleteAnnotationsRequest) (*DeleteAnnotationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
 }
+
 func (UnimplementedAnnotationServiceServer) SetStore(context.Context, *SetAnnotationStoreRequest) (*AnnotationStore, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetStore not implemented")
 }
+
 func (UnimplementedAnnotationServiceServer) GetStore(context.Context, *GetAnnotationStoreRequest) (*AnnotationStore, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetStore not implemented")
+}
+
+func (UnimplementedAnnotationServiceServer) Snapshot(context.Context, *AnnotationSnapshotRequest) (*AnnotationSnapshot, error) {
+	return nil, status.Error(codes.Unimplemented, "method Snapshot not implemented")
 }
 func (UnimplementedAnnotationServiceServer) mustEmbedUnimplementedAnnotationServiceServer() {}
 func (UnimplementedAnnotationServiceServer) testEmbeddedByValue()                           {}
@@ -256,6 +282,24 @@ func _AnnotationService_GetStore_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AnnotationService_Snapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AnnotationSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AnnotationServiceServer).Snapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AnnotationService_Snapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AnnotationServiceServer).Snapshot(ctx, req.(*AnnotationSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AnnotationService_ServiceDesc is the grpc.ServiceDesc for AnnotationService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -282,6 +326,10 @@ var AnnotationService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetStore",
 			Handler:    _AnnotationService_GetStore_Handler,
+		},
+		{
+			MethodName: "Snapshot",
+			Handler:    _AnnotationService_Snapshot_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

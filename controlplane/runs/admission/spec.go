@@ -111,7 +111,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 		isSupported := b.Connector != nil || b.ManagedTable() != "" || strings.HasPrefix(uri, "file://")
 		switch b.Kind {
 		case plan.KindSource:
-			if b.Connector != nil && inputByBlock[b.Name] == nil {
+			if (b.Connector != nil || b.URI == plan.AnnotationsURI) && inputByBlock[b.Name] == nil {
 				s.ConnectorSources = append(s.ConnectorSources, model.Sink{Block: b.Name, URI: uri})
 				continue
 			}

@@ -24,7 +24,7 @@ type Spec struct {
 	Params           map[string]string `json:"params,omitempty"`
 	Inputs           []Input           `json:"inputs,omitempty"`
 	Sinks            []Sink            `json:"sinks,omitempty"`
-	ConnectorSources []Sink            `json:"connected,omitempty"` // sources that a connector reads
+	ConnectorSources []Sink            `json:"connected,omitempty"` // sources that a connector reads, and those of plan.AnnotationsTable
 	Slices           []SliceSpec       `json:"slices"`              // in the plan's order
 	Edges            []EdgeSpec        `json:"edges,omitempty"`
 	Regions          int               `json:"regions"`

@@ -128,11 +128,12 @@ func (s *server) GetStore(ctx context.Context, _ *v1.GetAnnotationStoreRequest) 
 	})
 }
 
-// Lead implements service.Leader. It merges the blobs of open batches and moves batches to the database.
+// Lead implements service.Leader. It erases unused snapshots, merges the blobs of open batches, and moves batches to
+// the database.
 func (s *server) Lead(ctx context.Context) error {
 	defer s.disconnect()
 	for {
-		err := errors.Join(s.mergeAll(ctx), s.moveAll(ctx))
+		err := errors.Join(s.releaseSnapshots(ctx), s.mergeAll(ctx), s.moveAll(ctx))
 		if prevErr := s.moveErr.Swap(&err); err != nil && ctx.Err() == nil && (prevErr == nil || *prevErr == nil) {
 			s.h.Log.Warn("cannot move annotations to their store; retrying", "err", err)
 		}

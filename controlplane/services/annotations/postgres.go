@@ -150,7 +150,7 @@ func (q *statement) visibleColumn(f *filter, column, masked string) string {
 // the record key and the value.
 const selectFormat = `SELECT b.herd, b.run, b.pipeline, b.author, a.confidence_origin, a.annotation_type, a.source_model, a.prompt_reference,
 	a.step, a.dataset, a."column", %s, a.kind, %s, b.batch, a.line,
-	(extract(epoch FROM a."timestamp") * 1000000)::bigint, a.confidence_score`
+	(extract(epoch FROM a."timestamp") * 1000000)::bigint, a.confidence_score, a.masked_record, a.masked_value`
 
 // each is like store.each, but skips the batches in except and the batches that are waiting to be purged.
 func (p *postgres) each(ctx context.Context, f *filter, except []int64, pendingPurges []purge, limit int, fn func(*row) bool) error {
@@ -202,6 +202,7 @@ func scanRow(values [][]byte) (*row, error) {
 		}
 	}
 	r.Time = time.UnixMicro(micros).UTC()
+	r.Masked = annotation.Masked{Record: string(values[6]), Value: slices.Clone(values[7])}
 	if values[5] != nil {
 		r.Confidence = new(float64)
 		*r.Confidence, err = strconv.ParseFloat(string(values[5]), 64)

@@ -25,6 +25,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/iolock"
 )
 
 const (
@@ -49,6 +50,7 @@ func Service() service.Definition {
 			v1.AnnotationService_Delete_FullMethodName:   inHerd(service.Admin),
 			v1.AnnotationService_SetStore_FullMethodName: operators,
 			v1.AnnotationService_GetStore_FullMethodName: operators,
+			v1.AnnotationService_Snapshot_FullMethodName: {Allow: service.NodeRoles()},
 		},
 		New:          func(h *service.Host, r *runs.Manager) any { return newServer(h, r) },
 		Commands:     register,
@@ -72,6 +74,8 @@ type server struct {
 
 	summaries summaryCache
 	moveErr   atomic.Pointer[error] // error from the last move
+
+	snapshotting iolock.Mutex
 
 	mu       sync.Mutex
 	database *postgres // connection pool for the database settings with the revision below, or nil

@@ -246,6 +246,7 @@ func (a *annotator) exercise() {
 	a.checkRandomQueries(100)
 	a.checkViewerMasking()
 	a.checkUnknownNames()
+	a.checkSnapshot()
 	a.add("analytics", 1)
 	a.deleteSome()
 	a.Leader().Stop(a.T)

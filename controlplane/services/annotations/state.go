@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -25,6 +26,8 @@ const (
 	cmdSetStore = "annotations.set_store"
 	cmdJoin     = "annotations.join"
 	cmdPurged   = "annotations.purged"
+	cmdSnapshot = "annotations.snapshot"
+	cmdRelease  = "annotations.release"
 
 	principal = "system:annotations"
 )
@@ -109,6 +112,9 @@ func register(reg *barn.Registry) {
 	reg.Handle(cmdSetStore, 1, barn.JSONHandler(setStore), since)
 	reg.Handle(cmdPurged, 1, barn.JSONHandler(finishPurge), since, barn.Unaudited())
 	reg.Handle(cmdJoin, 1, barn.JSONHandler(mergeBlobs), barn.Since(3), barn.Unaudited())
+	asTable := barn.Since(feature.ManagedTables.Version())
+	reg.Handle(cmdSnapshot, 1, barn.JSONHandler(recordSnapshot), asTable, barn.Unaudited())
+	reg.Handle(cmdRelease, 1, barn.JSONHandler(eraseSnapshots), asTable, barn.Unaudited())
 }
 
 // insertBatches stores batches under new IDs that are lower than all existing IDs. The IDs are derived from the

@@ -66,7 +66,7 @@ func (w *sweep) reportLateReaders(ctx context.Context) error {
 			continue
 		}
 		spec, _, err := model.ReadRun(v, op, id)
-		if err == nil && spec.Herd == w.record.Herd && len(spec.TableReads) > 0 {
+		if err == nil && spec.Herd == w.record.Herd && spec.ReadsTables() {
 			err = w.reportRemaining(id, "", "the run has read a table during the search; repeat the command after it has finished")
 		}
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/pipeline/format/arrow"
 	"github.com/runink/runink/pipeline/format/arrows"
 	"github.com/runink/runink/pipeline/format/avro"
+	"github.com/runink/runink/pipeline/format/blob"
 	"github.com/runink/runink/pipeline/format/csv"
 	_ "github.com/runink/runink/pipeline/format/extras" // registers the readers of the converted formats
 	"github.com/runink/runink/pipeline/format/fixed"
@@ -33,6 +34,7 @@ var All = []*format.Def{
 	&fixed.Def,
 	&xlsx.Def,
 	&xmlrows.Def,
+	&blob.Def,
 }
 
 // Find returns the format with the given name, or nil if there is none.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/logical/rules"
@@ -19,6 +20,9 @@ func TestEveryFormatAndConnectorHasAStore(t *testing.T) {
 		byName[s.name] = s
 	}
 	for _, f := range formats.All {
+		if f.Name == plan.BlobFormat { // Its files hold no rows.
+			continue
+		}
 		if s := byName[f.Name]; s == nil || s.write == nil || s.readOnly && len(f.Suffixes) > 0 {
 			t.Errorf("the format %s needs a store in stores.go that tests its source and any sink", f.Name)
 		}
