@@ -81,3 +81,11 @@ func newDisplayDuration(start, stop *timestamppb.Timestamp) *displayDuration {
 	d := max(end.Sub(start.AsTime()), 0)
 	return &displayDuration{int64(d.Seconds()), overview.Duration(d), stop == nil}
 }
+
+// truncateStart is like truncate, but keeps the end of s. The names in a project differ there.
+func truncateStart(s string, limit int) string {
+	if r := []rune(s); len(r) > limit {
+		return "…" + string(r[len(r)-limit+1:])
+	}
+	return s
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/data/firstrows"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // Options configures the web UI. Fields are required unless noted.
@@ -29,6 +30,9 @@ type Options struct {
 	// FirstRows reads a blob in a binary format. The UI calls it only after it has downloaded the start of the same
 	// blob on the user's behalf.
 	FirstRows func(ctx context.Context, digest string, req firstrows.Request) (firstrows.Table, error)
+	// Plan returns the plan of a bundle. The UI calls it only with the digest of a schedule that it has read on the
+	// user's behalf.
+	Plan func(ctx context.Context, digest string) (*plan.Plan, error)
 	// RecentHealth returns a shared report that only operators may see, or nil if none is ready.
 	RecentHealth func(context.Context) *v1.HealthReport
 	// OnAuthenticated is called for each request from a logged-in user. It may be nil.
@@ -54,6 +58,8 @@ type Pages struct {
 	machines     v1.MachineServiceClient
 	power        v1.PowerServiceClient
 	health       v1.HealthServiceClient
+	schedules    v1.ScheduleServiceClient
+	tables       v1.TableServiceClient
 	mux          *http.ServeMux
 	crossOrigin  *http.CrossOriginProtection
 	assets       *assets
@@ -78,6 +84,7 @@ func New(o Options) (*Pages, error) {
 		governance: v1.NewGovernanceServiceClient(api), catalog: v1.NewCatalogServiceClient(api), herds: v1.NewHerdServiceClient(api),
 		annotations: v1.NewAnnotationServiceClient(api), events: v1.NewEventServiceClient(api), audit: v1.NewAuditServiceClient(api),
 		jobs: v1.NewJobServiceClient(api), utilization: v1.NewUtilizationServiceClient(api), machines: v1.NewMachineServiceClient(api), power: v1.NewPowerServiceClient(api),
+		schedules: v1.NewScheduleServiceClient(api), tables: v1.NewTableServiceClient(api),
 		mux: http.NewServeMux(), crossOrigin: http.NewCrossOriginProtection(), assets: static, forms: bounded.NewSlots(maxLargeForms, maxLargeFormsPerAddress),
 	}
 	p.mux.HandleFunc("GET /ui/static/{name}", p.static)
@@ -88,6 +95,11 @@ func New(o Options) (*Pages, error) {
 	p.mux.HandleFunc("POST /ui/logout", p.logout)
 	p.mux.HandleFunc("GET /ui/{$}", p.requireLogin(p.listRuns))
 	p.mux.HandleFunc("GET /ui/search", p.requireLogin(p.search))
+	p.mux.HandleFunc("GET /ui/pipelines", p.requireLogin(p.listPipelines))
+	p.mux.HandleFunc("GET /ui/pipeline", p.requireLogin(p.showPipeline))
+	p.mux.HandleFunc("GET /ui/pipeline/backfill", p.requireLogin(p.showBackfillForm))
+	p.mux.HandleFunc("POST /ui/pipeline/backfill", p.requireLogin(p.submitBackfill))
+	p.mux.HandleFunc("GET /ui/tables", p.requireLogin(p.showTables))
 	p.mux.HandleFunc("GET /ui/datasets", p.requireLogin(p.listDatasets))
 	p.mux.HandleFunc("GET /ui/datasets/edit", p.requireLogin(p.showEditForm))
 	p.mux.HandleFunc("POST /ui/datasets/edit", p.requireLogin(p.saveEdit))

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -179,36 +178,24 @@ func (v *runView) params() g.Node {
 	}))
 }
 
-// svg renders the graph as SVG.
-func (d *graph) svg() g.Node {
-	text := func(class string, x, y int, s string) g.Node {
-		return g.El("text", g.If(class != "", h.Class(class)), g.Attr("x", strconv.Itoa(x)), g.Attr("y", strconv.Itoa(y)), g.Text(s))
+// svg renders the graph of a run.
+func (d *graph) svg() g.Node { return d.drawing("img", d.Text, blockBox) }
+
+func blockBox(b graphBox) g.Node {
+	kind := cmp.Or(b.Operation, b.Kind)
+	if kind == "dlq" {
+		kind = "dead letters"
 	}
-	return h.SVG(
-		h.Class("graph"), h.Role("img"), h.Aria("label", d.Text), h.Width(strconv.Itoa(d.Width)), h.Height(strconv.Itoa(d.Height)),
-		g.Attr("viewBox", fmt.Sprintf("0 0 %d %d", d.Width, d.Height)),
-		g.Map(d.Lines, func(l graphLine) g.Node {
-			return g.Group{
-				g.El("path", g.If(l.Rejected, h.Class(alertClass("letters", l.CarriedRejects))), g.Attr("d", l.Path)),
-				g.If(l.Head != "", g.El("path", g.Attr("d", l.Head))),
-			}
-		}),
-		g.Map(d.Boxes, func(b graphBox) g.Node {
-			kind := cmp.Or(b.Operation, b.Kind)
-			if kind == "dlq" {
-				kind = "dead letters"
-			}
-			if b.isQuery() {
-				kind = truncate(strings.Join(strings.Fields(b.SQL), " "), 20)
-			}
-			return g.El("g",
-				g.Attr("transform", fmt.Sprintf("translate(%d %d)", b.X, b.Y)), g.El("title", g.Text(b.Name), g.If(b.isQuery(), g.Text("\n"+b.SQL))),
-				g.El("rect", g.Attr("x", "1"), g.Attr("y", "1"), h.Width(strconv.Itoa(boxWidth-2)), h.Height(strconv.Itoa(boxHeight-2)), g.Attr("rx", "6")),
-				text("name", 9, 21, truncate(b.Name, 18)), text("", 9, 37, kind),
-				text("", 9, 56, "in"), text("", 60, 56, "out"), text("", 111, 56, "rejected"),
-				text("rows", 9, 71, formatCompact(b.In)), text("rows", 60, 71, formatCompact(b.Out)), text(alertClass("rows", b.Rejected > 0), 111, 71, formatCompact(b.Rejected)))
-		}),
-	)
+	if b.isQuery() {
+		kind = truncate(strings.Join(strings.Fields(b.SQL), " "), 20)
+	}
+	return g.Group{
+		g.El("title", g.Text(b.Name), g.If(b.isQuery(), g.Text("\n"+b.SQL))), boxFrame(),
+		svgText("name", 9, 21, truncate(b.Name, 18)), svgText("", 9, 37, kind),
+		svgText("", 9, 56, "in"), svgText("", 60, 56, "out"), svgText("", 111, 56, "rejected"),
+		svgText("rows", 9, 71, formatCompact(b.In)), svgText("rows", 60, 71, formatCompact(b.Out)),
+		svgText(alertClass("rows", b.Rejected > 0), 111, 71, formatCompact(b.Rejected)),
+	}
 }
 
 // trace renders the run's trace ID, as a link if an operator has configured a URL pattern.

@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 func runURL(id string) string { return "/ui/runs/" + url.PathEscape(id) }
@@ -121,6 +122,7 @@ func (t timeline) row(r *v1.Run) g.Node {
 	)
 }
 
+// runKind renders what kind of run r is or, for a partitioned pipeline, its partition.
 func runKind(r *v1.Run) g.Node {
 	kind := "pipeline"
 	switch {
@@ -128,6 +130,8 @@ func runKind(r *v1.Run) g.Node {
 		return h.A(h.Class("label"), h.Href(jobURL(r.GetJobId())), g.Textf("job\u00a0%d", r.GetJobId()))
 	case r.GetStream() != nil:
 		kind = "stream"
+	case r.GetParams()[plan.ParamPartition] != "" && r.GetParams()[plan.ParamLocalStart] != "":
+		kind = r.GetParams()[plan.ParamPartition]
 	}
 	return h.Span(h.Class("label"), g.Text(kind))
 }

@@ -73,7 +73,16 @@ type navLink struct{ Title, Href string }
 // navLinks returns the navigation entries that are useful to the logged-in user. Access to a page is enforced by its
 // RPCs, not by this list.
 func (f frame) navLinks() []navLink {
-	out := []navLink{{"Runs", "/ui/"}, {"Datasets", "/ui/datasets"}, {"Queue", "/ui/queue"}, {"Herds", "/ui/herds"}, {"Cluster", "/ui/cluster"}, {"Nodes", "/ui/nodes"}}
+	out := []navLink{
+		{"Runs", "/ui/"},
+		{"Pipelines", "/ui/pipelines"},
+		{"Tables", "/ui/tables"},
+		{"Datasets", "/ui/datasets"},
+		{"Queue", "/ui/queue"},
+		{"Herds", "/ui/herds"},
+		{"Cluster", "/ui/cluster"},
+		{"Nodes", "/ui/nodes"},
+	}
 	if f.Who.GetRole() == "operator" {
 		out = append(out, navLink{"Health", "/ui/health"}, navLink{"Control nodes", "/ui/control"}, navLink{"Certificates", "/ui/certificates"},
 			navLink{"Events", "/ui/events"}, navLink{"Audit log", "/ui/audit"})
