@@ -119,22 +119,22 @@ func TestCompileErrors(t *testing.T) {
 	f := newFolder(t)
 	f.writeStep("pass")
 	for step, want := range map[string]string{
-		`@step("step.py")`:                           "does not name a function or a class",
-		`@step("step.py:f")`:                         "requires input=",
-		`@step("step.py:f", input=[n])`:              "requires output=",
-		`@step("step.py:f", input=[m])`:              `has no column "m"`,
-		`@step("other.py:f")`:                        "cannot read other.py",
-		`@step("exec")`:                              "requires command=",
-		pythonStep(`, files=["../x"]`):               "outside the pipeline's directory",
-		pythonStep(", processes=0"):                  "must be a positive integer",
-		pythonStep(", key=[n]"):                      "cannot join or group rows",
-		pythonStep(`, a="${missing}"`):               "missing",
-		pythonStep("") + "\n\n" + pythonStep(""):     `adds column "x", which already exists`,
-		pythonStep("") + ` @egress("example.org:1")`: "@egress is not supported",
-		pythonStep("") + ` @secret("a")`:             "only from an environment variable",
-		pythonStep("") + ` @retry(1)`:                "@retry is not allowed",
-		pythonStep("") + ` @contract("out.yaml")`:    "takes its contract from output=",
-		`@step("limit", n=1) @requires(system=ml)`:   "system= applies only to",
+		`@step("step.py")`:                         "does not name a function or a class",
+		`@step("step.py:f")`:                       "requires input=",
+		`@step("step.py:f", input=[n])`:            "requires output=",
+		`@step("step.py:f", input=[m])`:            `has no column "m"`,
+		`@step("other.py:f")`:                      "cannot read other.py",
+		`@step("exec")`:                            "requires command=",
+		pythonStep(`, files=["../x"]`):             "outside the pipeline's directory",
+		pythonStep(", processes=0"):                "must be a positive integer",
+		pythonStep(", key=[n]"):                    "cannot join or group rows",
+		pythonStep(`, a="${missing}"`):             "missing",
+		pythonStep("") + "\n\n" + pythonStep(""):   `adds column "x", which already exists`,
+		pythonStep("") + ` @egress("example.org")`: "expected HOST:PORT",
+		pythonStep("") + ` @secret("a")`:           "only from an environment variable",
+		pythonStep("") + ` @retry(1)`:              "@retry is not allowed",
+		pythonStep("") + ` @contract("out.yaml")`:  "takes its contract from output=",
+		`@step("limit", n=1) @requires(system=ml)`: "system= applies only to",
 	} {
 		f.expect(pipelineOf(step), "failed", want)
 	}
