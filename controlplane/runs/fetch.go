@@ -34,12 +34,18 @@ func (m *Manager) NeedsBlob(r barn.Reader, node, run, digest string) (bool, erro
 	if digest == spec.BundleDigest || spec.Stream != nil && artifacts.IsReferencedBy(r, digest, model.StreamOwner(model.StreamKey(model.StreamPrefix, spec.Herd, spec.Name))) {
 		return true, nil
 	}
+	if slices.ContainsFunc(spec.Packages, func(in model.Input) bool { return in.Digest == digest }) { // They are code, like the bundle.
+		return true, nil
+	}
 	for _, name := range placed {
 		s := spec.Slice(name)
 		if s == nil {
 			continue
 		}
 		if readsTableFile(r, spec, s, digest) {
+			return true, nil
+		}
+		if len(spec.AnnotationSources(s)) > 0 && artifacts.IsReferencedBy(r, digest, model.AnnotationSnapshotOwner(run)) {
 			return true, nil
 		}
 		if s.Publish != "" {

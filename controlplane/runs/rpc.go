@@ -165,13 +165,16 @@ func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequ
 		return nil, errs.E(errs.Unimplemented, "submit run", "streaming pipelines require state version 3").WithField("bundle_digest").
 			WithHint("upgrade all control nodes")
 	}
+	if p.Stream != nil && len(req.Terms.GetDependencies()) > 0 && !v.Has(feature.StreamDependencies) {
+		return nil, feature.StreamDependencies.Missing("a streaming pipeline with dependencies").WithField("terms.dependencies")
+	}
 	p = p.Scaled(opts.copies)
 	s, err := admission.NewSpec(req, p)
 	if err == nil {
 		err = cmp.Or(admission.RequirePlanVersion(s, p, v.StateVersion()), admission.CheckLinks(s, v.StateVersion()))
 	}
 	if err == nil {
-		err = admission.PinSystems(m.cfg.Directory, v, s, p)
+		err = admission.PinSystems(m.cfg.Directory, v, s, p, m.cfg.OneNode)
 	}
 	if err == nil && checkpoint.HasReleasableSources(p) {
 		err = addReplaced(v, s, opts.releaseOnly)

@@ -59,6 +59,10 @@ build/dbt:
 	@command -v micromamba >/dev/null || { echo "dbt comes from conda-forge: install micromamba first" >&2; exit 1; }
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.10 dbt-core=1.11.7 pyarrow
 
+build/pypdf:
+	@command -v micromamba >/dev/null || { echo "pypdf comes from conda-forge: install micromamba first" >&2; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.13 pypdf=6.14.2
+
 build/records:
 	@command -v micromamba >/dev/null || { echo "fastavro and openpyxl come from conda-forge: install micromamba first" >&2; exit 1; }
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge python=3.13 fastavro=1.12.1 openpyxl=3.1.5

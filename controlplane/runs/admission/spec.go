@@ -111,7 +111,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 		isSupported := b.Connector != nil || b.ManagedTable() != "" || strings.HasPrefix(uri, "file://")
 		switch b.Kind {
 		case plan.KindSource:
-			if b.Connector != nil && inputByBlock[b.Name] == nil {
+			if (b.Connector != nil || b.URI == plan.AnnotationsURI) && inputByBlock[b.Name] == nil {
 				s.ConnectorSources = append(s.ConnectorSources, model.Sink{Block: b.Name, URI: uri})
 				continue
 			}
@@ -133,6 +133,14 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 				uri = in.Uri
 			}
 			s.Inputs = append(s.Inputs, model.Input{Block: b.Name, Digest: in.Digest, Size: in.Size, File: in.File, URI: uri})
+		case plan.KindStep:
+			if b.Packages() == nil {
+				continue
+			}
+			if err := addPackages(s, &b, inputByBlock[b.Name]); err != nil {
+				return err
+			}
+			delete(inputByBlock, b.Name)
 		case plan.KindSink, plan.KindDLQ, plan.KindAnnotations:
 			if !isSupported {
 				return errs.E(errs.Unimplemented, op, "sink %s writes %s, but a cluster supports only file:// outputs", b.Name, uri).WithField("bundle_digest")
