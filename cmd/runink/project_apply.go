@@ -232,6 +232,9 @@ func (d *deployment) build(x *project.Pipeline, sources []source, up *uploader, 
 	if to.BundleDigest, _, err = up.file(ctx, x.Name, b.path); err != nil {
 		return err
 	}
+	if to.Inputs, err = up.packages(ctx, p, x.Result.Dir); err != nil {
+		return err
+	}
 	for _, s := range sources {
 		in, err := up.input(ctx, s)
 		if err != nil {

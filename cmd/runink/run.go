@@ -266,6 +266,9 @@ func prepareBundle(c *cobra.Command, api *apiclient.Client, dir string, open fun
 	if req.BundleDigest, _, err = up.file(c.Context(), "bundle", b.path); err != nil {
 		return nil, err
 	}
+	if req.Inputs, err = up.packages(c.Context(), b.plan, dir); err != nil {
+		return nil, err
+	}
 	for _, s := range sources {
 		in, err := up.input(c.Context(), s)
 		if err != nil {
@@ -310,8 +313,8 @@ func sourceFiles(p *plan.Plan, dir string, params, inputFiles map[string]string,
 			continue // needs no file
 		}
 		if b.ManagedTable() != "" && infer.FormatOf(path) != b.Format {
-			return nil, errs.E(errs.Invalid, "run", "source %s reads a table, so its input must be a .parquet file", b.Name).
-				WithField("--input").WithHint(`convert the file with: runink sql "FROM read('%s')" --out input.parquet`, path)
+			return nil, errs.E(errs.Invalid, "run", "source %s reads a table, so its input must be a .%s file", b.Name, b.Format).
+				WithField("--input").WithHint(`convert the file with: runink sql "FROM read('%s')" --out input.%s`, path, b.Format)
 		}
 		if !ok {
 			uri := expand.Replace(b.URI)
@@ -358,7 +361,9 @@ func sourceFiles(p *plan.Plan, dir string, params, inputFiles map[string]string,
 		if ok {
 			s.uri = files.DatasetURI(dir, path)
 		}
-		if b.FileOptions().Partitions {
+		if b.Format == plan.BlobFormat { // The names become values, so they must be those of a local run.
+			s.name = func(path string) string { return files.RelativeTo(dir, path) }
+		} else if b.FileOptions().Partitions {
 			s.name = func(path string) string { return files.PartitionName(dir, path) }
 		} else if matched[0] != path {
 			s.name = filepath.Base

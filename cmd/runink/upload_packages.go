@@ -19,6 +19,10 @@ func (u *uploader) packages(ctx context.Context, p *plan.Plan, dir string) (inpu
 		if packages == nil {
 			continue
 		}
+		inputs = append(inputs, &v1.RunInput{Block: b.Name, Digest: packages.Digest, Size: packages.Size, File: "packages.tar"})
+		if u.isDryRun {
+			continue
+		}
 		stored, err := v1.NewArtifactServiceClient(u.api).Stat(ctx, &v1.StatBlobRequest{Digest: packages.Digest, Herd: u.herd})
 		if err == nil && !stored.Complete {
 			err = u.packageFolder(ctx, packages, dir)
@@ -26,7 +30,6 @@ func (u *uploader) packages(ctx context.Context, p *plan.Plan, dir string) (inpu
 		if err != nil {
 			return nil, errs.Wrap("step "+b.Name, err)
 		}
-		inputs = append(inputs, &v1.RunInput{Block: b.Name, Digest: packages.Digest, Size: packages.Size, File: "packages.tar"})
 	}
 	return inputs, nil
 }

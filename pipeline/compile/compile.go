@@ -279,6 +279,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 				WithHint("this is a compiler bug; please report it and include the .dsl file")
 		}
 		p.Index()
+		s.keepText(p, src)
 		r.Plans = append(r.Plans, p)
 		r.versionCauses = append(r.versionCauses, s.versionCause())
 		for _, b := range s.Blocks {

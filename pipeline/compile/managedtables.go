@@ -38,6 +38,9 @@ func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError
 		return
 	}
 	b.URI, b.Format, s.NeedsV5 = plan.TableScheme+name, parquet.Def.Name, true
+	if name == plan.AnnotationsTable {
+		s.checkAnnotationsTable(b)
+	}
 	for _, a := range b.AST.Head.Args {
 		switch keys := managedTableKeys(b.Kind); {
 		case a.Key == "":
@@ -60,6 +63,7 @@ func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError
 
 // checkManagedTables reports a table in a streaming pipeline, two sinks for one table, and a pipeline that would start itself.
 func (s *scenario) checkManagedTables() {
+	s.checkAnnotationsTrigger()
 	writers := map[string]*graph.Block{}
 	for _, b := range s.Blocks {
 		name := b.ManagedTable()
@@ -132,6 +136,9 @@ func (x *expansion) managedTableNamed(text string, at int) (uri string, _ error)
 	name, err := plan.ParseTableName(text)
 	if err != nil || x.s.Stream != nil {
 		return "", nil
+	}
+	if name == plan.AnnotationsTable {
+		return plan.AnnotationsURI, nil
 	}
 	switch _, err := x.s.managedTables.find(x.s.herd, name, 0); {
 	case errors.Is(err, errs.NotFound):

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path"
 	"regexp"
 	"strings"
@@ -23,7 +22,7 @@ func (p *parser) addScript(at lang.Value) {
 
 // addFiles adds the files and directories that match a pattern, and reports whether it succeeded.
 func (p *parser) addFiles(at lang.Value, pattern string) bool {
-	root := os.DirFS(p.dir)
+	root := p.Files
 	names, err := fs.Glob(root, path.Clean(pattern))
 	switch {
 	case !fs.ValidPath(path.Clean(pattern)):
