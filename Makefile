@@ -52,7 +52,7 @@ setup: ## install everything the tests need (Debian packages, Go modules, server
 	  tools/setup.sh $(QEMU_PACKAGES) $(MEDIA_PACKAGES) $(TEST_PACKAGES) $(SERVER_PACKAGES) $(NPM) && wait $$!
 	cd examples/flights && go mod download
 	@$(MAKE) --no-print-directory $(SERVERS) tools/duckdb/node_modules
-	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/postgres build/python build/dbt; fi
+	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/postgres build/python build/dbt build/pypdf; fi
 
 # The OpenID provider, the type checker and DuckDB come from npm. None of their packages needs install scripts.
 tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckdb/node_modules editors/vscode/node_modules: %/node_modules: %/package-lock.json
@@ -339,7 +339,7 @@ check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules edit
 check-api: build/bin/apidiff build/bin/buf ## check that sdk/ and the gRPC API are compatible with the latest release
 	tools/released/check-api.sh
 
-PYTHON_SOURCES := clients/python pipeline/execstep examples/classify examples/gpu-site tools/bench/workloads/python tools/e2e/imagesteps \
+PYTHON_SOURCES := clients/python pipeline/execstep examples/classify examples/documents examples/gpu-site tools/bench/workloads/python tools/e2e/imagesteps \
   tools/differential/paths/peers
 
 .PHONY: check-python
