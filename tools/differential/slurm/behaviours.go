@@ -117,7 +117,10 @@ var behaviours = []Behaviour{
 		all(anyOf(in(`%W (SLURM_JOB_)?Licenses`), gpuRequests), apartFrom(`:1\b`)),
 		all(neverRan, func(d difference) bool { return strings.Contains(d.job.options["partition"], ",") }, anyOf(sizes, timeLimits, in(`%[Qp] Priority.*`))),
 		all(neverRan, with("Partition"), not(with("time TimeLimit")), timeLimits, showsDefaultTime), // Slurm shows the maximum until the job starts.
-		all(with("mem-per-gpu"), with("MinMemoryCPU MinMemoryNode"), in(`MemPerTres mem-per-tres memory_per_tres SLURM_MEM_PER_GPU`), runinkSays(`\(absent\)|N/A|""`)),
+		all(runinkSays(`\(absent\)|N/A|""`), anyOf(
+			all(with("mem-per-gpu"), with("MinMemoryCPU MinMemoryNode"), in(`MemPerTres mem-per-tres memory_per_tres SLURM_MEM_PER_GPU`)),
+			all(with("cpus-per-gpu"), with("NumCPUs"), in(`CpusPerTres cpus[-_]per[-_]tres SLURM_CPUS_PER_GPU`)),
+		)),
 		all(neverRan, with(interactingSizes), anyOf(sizes, gpuRequests)),
 		all(neverRan, with("nodelist"), func(d difference) bool { return strings.Contains(d.job.options["nodes"], "-") }, sizes),
 		all(anyOf(paths, in(`%[oZ] Command WorkDir (current_)?working_directory PWD SLURM_(SUBMIT|WORKING)_DIR`)), apartFrom(`/\.?`), with("chdir")),
