@@ -50,7 +50,7 @@ type Plan struct {
 	Module   string `json:"module,omitempty"` // from @module: a catalog layer such as "bronze"
 	Source   string `json:"source"`           // base name of the .dsl file
 
-	// Text is the content of that file, for the web UI. Only a pipeline that can have a schedule has it.
+	// Text is the content of that file, for the web UI. Only a plan of version 5 that can have a schedule has it.
 	Text string `json:"text,omitempty"`
 
 	// Named is true if Name comes from @name. It requires plan version 5.
