@@ -32,6 +32,7 @@ import (
 	"github.com/runink/runink/controlplane/services/pipelines"
 	"github.com/runink/runink/controlplane/services/power"
 	"github.com/runink/runink/controlplane/services/push"
+	"github.com/runink/runink/controlplane/services/queries"
 	"github.com/runink/runink/controlplane/services/rights"
 	"github.com/runink/runink/controlplane/services/rollouts"
 	"github.com/runink/runink/controlplane/services/schedules"
@@ -89,5 +90,6 @@ func All(externalAddress *address.Manager) service.Set {
 		rollouts.Service(),
 		configuration.Service(),
 		tables.Service(),
+		queries.Service(),
 	}
 }

@@ -89,6 +89,13 @@ func (c *copier) copyColumnar(f format.Columnar, in *io.SectionReader, out io.Wr
 	return cc.out.Close()
 }
 
+func setNulls(v *vector.Vector, kind vector.Kind, rows int) {
+	v.Reset(kind, rows)
+	for row := range rows {
+		v.SetNull(row)
+	}
+}
+
 func (c *columnCopier) copyPart(p format.ColumnPart) error {
 	defer p.Close()
 	step := max(maxBatchValues/len(c.Fields), 1)
@@ -105,11 +112,10 @@ func (c *columnCopier) copyPart(p format.ColumnPart) error {
 		r.output.ResetFrom(r.rows, len(r.rows.Cols))
 		copy(r.output.Cols, r.rows.Cols)
 		for _, i := range c.masked {
-			v := r.output.Own(i)
-			v.Reset(vector.Text, r.rows.Len)
-			for row := range r.rows.Len {
-				v.SetNull(row)
-			}
+			setNulls(r.output.Own(i), vector.Text, r.rows.Len)
+		}
+		for _, i := range c.nulled {
+			setNulls(r.output.Own(i), vector.TypeOf(c.Fields[i].Type).Kind, r.rows.Len)
 		}
 		var keptRows []int32
 		for r.row = 0; r.row < r.rows.Len && !c.limitReached(); r.row++ {

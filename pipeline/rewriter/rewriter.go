@@ -18,6 +18,7 @@ import (
 
 	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/data/rewrite"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/formats"
@@ -32,6 +33,7 @@ type copier struct {
 	subjects map[string]bool
 	searched []int // indexes of the columns that are searched for subjects
 	masked   []int
+	nulled   []int // masked columns that keep their types
 
 	maskedNames bool     // file names contain a masked column
 	pathColumns []string // searched columns that are stored only in directory names
@@ -58,7 +60,9 @@ func Rewrite(req rewrite.Request, part *io.SectionReader, out io.Writer) (rewrit
 		if searched {
 			c.searched = append(c.searched, len(c.Fields))
 		}
-		if masked {
+		if masked && c.masksWithNull(f) {
+			c.nulled = append(c.nulled, len(c.Fields))
+		} else if masked {
 			c.masked = append(c.masked, len(c.Fields))
 		}
 		c.Fields = append(c.Fields, f)
@@ -117,6 +121,13 @@ func (c *copier) filterRecord(record recordAccessor) (keep bool, err error) {
 	}
 	c.Kept++
 	return true, nil
+}
+
+// masksWithNull implements rewrite.Request.KeepTypes.
+func (c *copier) masksWithNull(f plan.Field) bool {
+	def := formats.Find(c.Sink.Format)
+	isPlainText := f.Type == "string" && f.Stored == "" && c.Sink.FileOptions().Types[f.Name] == ""
+	return c.KeepTypes && def != nil && def.Columns != nil && f.Nullable && !isPlainText
 }
 
 func (c *copier) schemaMismatch() error {

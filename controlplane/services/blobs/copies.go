@@ -26,17 +26,18 @@ const (
 	readerStallTimeout = 30 * time.Second
 )
 
-// maskedCopies limits the masked copies that a control node produces for viewers, so that a slow reader cannot block
+// MaskedCopies limits the masked copies that a control node produces for viewers, so that a slow reader cannot block
 // other herds.
-type maskedCopies struct{ full, preview copyLimits }
+type MaskedCopies struct{ full, preview copyLimits }
 
 type copyLimits struct{ open, active *bounded.Slots }
 
-func newMaskedCopies() maskedCopies {
+// NewMaskedCopies returns the limits of one service.
+func NewMaskedCopies() MaskedCopies {
 	newLimits := func() copyLimits {
 		return copyLimits{bounded.NewSlots(0, maxCopiesPerHerd), bounded.NewSlots(maxActiveCopies, maxCopiesPerHerd)}
 	}
-	return maskedCopies{newLimits(), newLimits()}
+	return MaskedCopies{newLimits(), newLimits()}
 }
 
 var errReaderStalled = errors.New("the reader has stalled")
@@ -44,7 +45,7 @@ var errReaderStalled = errors.New("the reader has stalled")
 // send streams the output of write, starting at the request's offset. If the reader stalls, the copy is cancelled.
 // When the reader resumes, the copy is regenerated and sent from the same position. This works because masking a
 // blob always produces the same bytes.
-func (m maskedCopies) send(ctx context.Context, herd string, req *v1.DownloadBlobRequest, write func(context.Context, io.Writer) error, send func([]byte) error) error {
+func (m MaskedCopies) send(ctx context.Context, herd string, req *v1.DownloadBlobRequest, write func(context.Context, io.Writer) error, send func([]byte) error) error {
 	c := &maskedCopy{limits: m.full, herd: herd, send: send, nextOffset: req.Offset}
 	if isPreview(req) {
 		c.limits = m.preview

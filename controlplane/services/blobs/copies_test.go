@@ -20,7 +20,7 @@ func TestStalledReadersDoNotBlockOtherHerds(t *testing.T) {
 		if _, err := rand.NewChaCha8([32]byte{}).Read(content); err != nil {
 			t.Fatal(err)
 		}
-		copies, resume := newMaskedCopies(), make(chan struct{})
+		copies, resume := NewMaskedCopies(), make(chan struct{})
 		download := func(herd string, req *v1.DownloadBlobRequest, stalls bool) time.Duration {
 			var got bytes.Buffer
 			start := time.Now()

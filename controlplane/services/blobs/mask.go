@@ -18,9 +18,9 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// All stored data reaches users through Download, whether they use the command line, the web UI or REST. This file
-// is therefore the only place that protects personal data in blobs. A viewer may download only bundles and run
-// outputs, because only these have a plan that declares which columns are personal.
+// Stored data reaches users through Download, whether they use the command line, the web UI or REST. Only package queries
+// has another path, for managed tables. A viewer may download only bundles and run outputs, because only these have a
+// plan that declares which columns are personal.
 
 // userMayRead reports whether a user may read a blob, and returns the personal data that must be hidden from that
 // user.
@@ -90,20 +90,25 @@ func (s *server) sendMasked(req *v1.DownloadBlobRequest, hidden runs.PersonalDat
 			return err
 		}
 	}
-	hidden.Masked.MaxRows = req.MaxRows
-	open := s.h.Blobs.File
+	return s.copies.Send(ctx, s.h, req, *hidden.Masked, func(data []byte) error {
+		return stream.Send(&v1.DownloadBlobResponse{Data: data, MaskedColumns: hidden.Columns})
+	})
+}
+
+// Send streams a masked copy of a blob to the caller, who must already be authorized.
+func (m MaskedCopies) Send(ctx context.Context, h *service.Host, req *v1.DownloadBlobRequest, masked rewrite.Request, send func([]byte) error) error {
+	masked.MaxRows = req.MaxRows
+	open := h.Blobs.File
 	if isPreview(req) {
-		open = s.h.Blobs.PreviewFile
+		open = h.Blobs.PreviewFile
 	}
-	return s.copies.send(ctx, service.CallerOf(ctx).LimitKey(), req, func(ctx context.Context, w io.Writer) error {
+	return m.send(ctx, service.CallerOf(ctx).LimitKey(), req, func(ctx context.Context, w io.Writer) error {
 		part, _, err := open(ctx, req.Digest)
 		if err != nil {
 			return err
 		}
 		defer part.Close()
-		_, err = rewrite.Run(ctx, s.h.Engine, part, *hidden.Masked, w)
+		_, err = rewrite.Run(ctx, h.Engine, part, masked, w)
 		return err
-	}, func(data []byte) error {
-		return stream.Send(&v1.DownloadBlobResponse{Data: data, MaskedColumns: hidden.Columns})
-	})
+	}, send)
 }

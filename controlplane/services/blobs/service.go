@@ -44,7 +44,7 @@ func Service() service.Definition {
 			v1.ArtifactService_GetStore_FullMethodName:     {Allow: operators},
 			v1.ArtifactService_SetStore_FullMethodName:     {Allow: operators},
 		},
-		New:        func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, copies: newMaskedCopies()} },
+		New:        func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, copies: NewMaskedCopies()} },
 		Commands:   artifacts.Register,
 		FromBackup: artifacts.Inherit,
 		Restoring:  keepStore,
@@ -72,7 +72,7 @@ type server struct {
 	h    *service.Host
 	runs *runs.Manager
 
-	copies  maskedCopies
+	copies  MaskedCopies
 	storeMu sync.Mutex // serializes store changes, each of which takes two Raft entries
 }
 

@@ -36,6 +36,9 @@ type Request struct {
 
 	// Mask replaces each value in a PII column with its masked form. Nulls are kept.
 	Mask bool
+	// KeepTypes makes Mask replace the values of a column with nulls, unless it holds plain text. Such a column would
+	// otherwise become text. It applies only to the nullable columns of a columnar format.
+	KeepTypes bool
 	// MaskKey is the herd's key for the tokenize mask. Without it, such values are redacted.
 	MaskKey []byte
 	// Subjects holds pii.Subject values. A row is omitted if a PII column or one of Columns matches one of them.

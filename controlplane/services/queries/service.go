@@ -1,0 +1,160 @@
+// Package queries gives managed tables to a program that runs a query itself, such as the SQL endpoint.
+//
+// It guarantees that a viewer receives only masked copies of the files, and that nobody reads a file through it without a
+// record in the query log. It never runs a query, and never parses one.
+package queries
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/metastore"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/blobs"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Service defines QueryService.
+func Service() service.Definition {
+	rule := func(minRole service.Role) service.Rule {
+		return service.Rule{Allow: service.AtLeast(minRole), Herd: service.InRequest}
+	}
+	return service.Definition{
+		Desc: &v1.QueryService_ServiceDesc,
+		REST: v1.RegisterQueryServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.QueryService_Describe_FullMethodName: rule(service.Viewer),
+			v1.QueryService_Resolve_FullMethodName:  rule(service.Viewer),
+			v1.QueryService_Read_FullMethodName:     {Allow: service.AtLeast(service.Viewer), Herd: service.InHandler},
+			v1.QueryService_Log_FullMethodName:      rule(service.Admin),
+		},
+		New:         func(h *service.Host, _ *runs.Manager) any { return &server{h: h, copies: blobs.NewMaskedCopies()} },
+		Commands:    register,
+		HerdDeleted: deleteLog,
+	}
+}
+
+type server struct {
+	v1.UnimplementedQueryServiceServer
+	h      *service.Host
+	copies blobs.MaskedCopies
+}
+
+// view returns the current state, in which the herd exists.
+func (s *server) view(ctx context.Context, herd string) (barn.View, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return v, err
+	}
+	if !v.Has(feature.ManagedTables) {
+		return v, feature.ManagedTables.Missing("a query over tables")
+	}
+	_, exists, err := identity.ReadHerd(v, herd)
+	if err == nil && !exists {
+		err = errs.E(errs.NotFound, "", "herd %q not found", herd)
+	}
+	return v, err
+}
+
+func describe(t *metastore.Table) (*v1.QueryTable, error) {
+	schema, err := json.Marshal(t.Schema)
+	return &v1.QueryTable{Name: t.Table, Version: int32(t.Latest), Rows: t.Size.Rows, Bytes: t.Size.Bytes, Schema: schema}, err
+}
+
+// Describe implements QueryService.
+func (s *server) Describe(ctx context.Context, req *v1.DescribeTablesRequest) (*v1.DescribeTablesResponse, error) {
+	v, err := s.view(ctx, req.GetHerd())
+	if err != nil {
+		return nil, err
+	}
+	all, err := metastore.List(v, req.GetHerd())
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.DescribeTablesResponse{}
+	for i := range all {
+		t, err := describe(&all[i])
+		if err != nil {
+			return nil, err
+		}
+		out.Tables = append(out.Tables, t)
+	}
+	return out, nil
+}
+
+// Resolve implements QueryService.
+func (s *server) Resolve(ctx context.Context, req *v1.ResolveQueryRequest) (*v1.ResolveQueryResponse, error) {
+	v, err := s.view(ctx, req.GetHerd())
+	if err != nil {
+		return nil, err
+	}
+	found, err := findTables(v, req)
+	if err != nil || len(found) == 0 {
+		return &v1.ResolveQueryResponse{}, err
+	}
+	out := &v1.ResolveQueryResponse{}
+	r := record{Herd: req.GetHerd(), Statement: req.GetStatement()}
+	for i := range found {
+		t, err := resolve(v, service.CallerOf(ctx), &found[i])
+		if err != nil {
+			return nil, err
+		}
+		out.Tables = append(out.Tables, t)
+		r.Tables = append(r.Tables, tableRead{Name: t.Name, Version: int(t.Version), Masked: t.Masks != ""})
+	}
+	return out, s.h.Propose(ctx, cmdRecord, r, req.GetRequestId(), &out.Query)
+}
+
+func findTables(r barn.Reader, req *v1.ResolveQueryRequest) (found []metastore.Table, _ error) {
+	for _, reference := range req.GetTables() {
+		t, exists, err := findFirst(r, req.GetHerd(), reference.GetCandidates())
+		if err != nil {
+			return nil, err
+		}
+		if exists && !slices.ContainsFunc(found, func(other metastore.Table) bool { return other.Name == t.Name }) {
+			found = append(found, t)
+		}
+	}
+	return found, nil
+}
+
+func findFirst(r barn.Reader, herd string, candidates []string) (metastore.Table, bool, error) {
+	for _, candidate := range candidates {
+		name, err := plan.ParseTableName(candidate)
+		if err != nil {
+			return metastore.Table{}, false, errs.E(errs.Invalid, "", "%w", err).WithField("tables").WithHint(plan.TableNameHint)
+		}
+		if t, exists, err := metastore.Find(r, metastore.Name{Herd: herd, Table: name}); exists || err != nil {
+			return t, exists, err
+		}
+	}
+	return metastore.Table{}, false, nil
+}
+
+func resolve(r barn.Reader, caller service.Caller, t *metastore.Table) (*v1.QueryTable, error) {
+	out, err := describe(t)
+	if err != nil {
+		return nil, err
+	}
+	if out.Files, err = digestsOf(r, t, t.Latest); err != nil {
+		return nil, err
+	}
+	m, err := masksFor(r, caller, t, t.Latest)
+	out.Masks = m.id
+	return out, err
+}
+
+func digestsOf(r barn.Reader, t *metastore.Table, version int) (digests []string, _ error) {
+	files, err := t.Files(r, version, nil)
+	for _, f := range files {
+		digests = append(digests, f.Digest)
+	}
+	return digests, err
+}
