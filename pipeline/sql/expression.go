@@ -89,8 +89,14 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	case *syntax.Name:
 		return e.column(n)
 	case *syntax.Param:
+		if strings.HasPrefix(n.Name, "$") {
+			return e.numberedParam(n)
+		}
 		return e.param(at, n.Name)
 	case *syntax.SessionValue:
+		if e.isServerFunction(n.Name) {
+			return e.serverCall(at, n.Name)
+		}
 		return e.sessionValue(n)
 	case *syntax.Unary:
 		return unary(at, n.Op, e.signed(e.bind(n.X)))
@@ -115,6 +121,9 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	case *syntax.Case:
 		return e.caseExpr(n)
 	case *syntax.Cast:
+		if s := e.objectCast(n); s != nil {
+			return s
+		}
 		if text := intervalText(n); text != "" && (!n.Try || isInterval(text)) {
 			return intervalOfText(text, n.Type.Pos())
 		}

@@ -68,7 +68,7 @@ func (b *binder) fromItem(item syntax.Table, outer *scope, with *withQuery) sour
 		return b.namedTable(n, with)
 	case *syntax.File:
 		stem, _, _ := strings.Cut(path.Base(n.URI), ".")
-		return named(at, b.scanQuery(at, must(b.catalog.Read(n.URI, nil, at))), stem, n.Alias)
+		return named(at, b.scanQuery(at, b.readFile(n.URI, nil, at)), stem, n.Alias)
 	case *syntax.DerivedTable:
 		return named(at, b.query(n.Query, outer, with), "", n.Alias)
 	case *syntax.TableFunction:
@@ -132,6 +132,7 @@ func (b *binder) tableFunction(f *syntax.TableFunction, outer *scope, with *with
 func (b *binder) namedTable(n *syntax.NamedTable, with *withQuery) source {
 	last := len(n.Path) - 1
 	s := named(n.Pos(), b.table(n.Pos(), strings.Join(n.Path, "."), with), n.Path[last], n.Alias)
+	b.markObjectColumns(strings.Join(n.Path, "."), s)
 	if last > 0 && n.As == "" {
 		for i := range s.columns {
 			s.columns[i].schema = n.Path[last-1]
@@ -187,7 +188,14 @@ func (b *binder) read(f *syntax.Call) query {
 			options = append(options, Arg{Key: arg.Name, Value: literal(arg.X)})
 		}
 	}
-	return b.scanQuery(f.Pos(), must(b.catalog.Read(literal(f.Args[0]), options, f.Pos())))
+	return b.scanQuery(f.Pos(), b.readFile(literal(f.Args[0]), options, f.Pos()))
+}
+
+func (b *binder) readFile(uri string, options []Arg, at offset) *logical.Table {
+	if b.server != nil {
+		refuse(at, "load the data into a table with a pipeline", "reading a file or another system through the SQL endpoint")
+	}
+	return must(b.catalog.Read(uri, options, at))
 }
 
 func isString(n syntax.Expr) bool {

@@ -64,6 +64,8 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 		fail(at, "remove *, DISTINCT or FILTER", "%s is not an aggregate function", name)
 	}
 	switch {
+	case e.isServerFunction(f.Name):
+		return e.serverCall(at, f.Name, f.Args...)
 	case name == "grouping" && len(f.Args) > 0:
 		return e.groupingMask(f)
 	case slices.Contains(expandingFunctions, name):

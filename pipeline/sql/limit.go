@@ -10,6 +10,7 @@ import (
 
 // limited applies ORDER BY, LIMIT and OFFSET.
 func (e *exprBinder) limited(s *syntax.Query, rel logical.Relation, keys []logical.SortKey) logical.Relation {
+	s = e.withBoundCounts(s)
 	at := s.Pos()
 	if len(s.OrderBy) > 0 {
 		at = s.OrderBy[0].Value.Pos()

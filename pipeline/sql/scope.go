@@ -19,6 +19,9 @@ type binder struct {
 	statement *syntax.Query
 	aliases   map[aliasUse]*logical.Expr
 	catalog   Catalog
+	server    Server // nil unless a client of the SQL endpoint has sent the query
+	// arguments holds those of the server's function whose body is being bound.
+	arguments []func() *logical.Expr
 	text      string
 	relations int
 	tables    []*logical.Table // that have been scanned so far
@@ -48,6 +51,7 @@ type namedColumn struct {
 	output
 	// qualifiedOnly is true for the columns that USING has merged.
 	qualifiedOnly bool
+	objectType    string // see Server.ObjectType
 }
 
 // scope holds the columns that an expression can refer to.

@@ -106,7 +106,7 @@ const (
 // Errors: *Error, or an error of the catalog.
 func Translate(text, name string, catalog Catalog, disabled ...rules.Rule) (steps []Step, err error) {
 	err = withBoundQuery(text, catalog, func(b *binder, q query) {
-		q = b.withDeclaredTypes(q)
+		q = b.describeToServer(b.withDeclaredTypes(q))
 		checkSize(0, q.rel)
 		o := rules.New(expand, disabled)
 		steps = lower(query{rel: o.Optimize(q.rel), outputs: q.outputs}, name, o, b.Settings)
@@ -135,6 +135,9 @@ func newBinder(text string, stmt *syntax.Query, catalog Catalog) *binder {
 	b := &binder{catalog: catalog, text: text, statement: stmt, repeated: map[*syntax.CommonTable]bool{}}
 	if session, ok := catalog.(Session); ok {
 		b.Settings = session.Settings()
+	}
+	if served, ok := catalog.(ServedCatalog); ok {
+		b.server = served.Server()
 	}
 	b.reset()
 	return b

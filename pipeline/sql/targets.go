@@ -24,6 +24,10 @@ func (e *exprBinder) targets(list []*syntax.Target) (targets []target) {
 			}
 			continue
 		}
+		if e.server != nil {
+			targets = append(targets, e.servedTarget(t))
+			continue
+		}
 		value := e.bind(t.Value)
 		name := cmp.Or(t.Alias, e.defaultName(t.Value), "column_"+strconv.Itoa(len(targets)+1))
 		targets = append(targets, target{name, value})

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/runink/runink/cmd/runink/clibase"
+	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/heap"
 	"github.com/runink/runink/internal/plan"
@@ -33,7 +34,7 @@ type sqlFlags struct {
 	dialect                                string
 	tables, params, secrets, outKeys       []string
 	rows                                   int
-	dsl                                    bool
+	dsl, isWorker                          bool
 }
 
 // Root returns a root command for a process that runs only c, the result of New. It postpones garbage collection,
@@ -86,6 +87,8 @@ pipeline with --dsl.`,
 	fl.StringVar(&f.language, "language", "", "the language version, as in @language: "+strings.Join(lang.VersionNames(), " or ")+" (default: the oldest)")
 	fl.StringVar(&f.dialect, "dialect", "", "whose result to return where the databases differ, as in @dialect: duckdb (the default) or postgres")
 	fl.BoolVar(&f.dsl, "dsl", false, "print the equivalent pipeline instead of running the query")
+	fl.BoolVar(&f.isWorker, worker.Flag, false, "run one query of the SQL endpoint")
+	fl.Lookup(worker.Flag).Hidden = true
 	return c
 }
 
@@ -104,6 +107,9 @@ type sqlSession struct {
 }
 
 func runSQL(c *cobra.Command, args []string, f sqlFlags, cluster Cluster) error {
+	if f.isWorker {
+		return worker.Serve(c.Context(), os.Stdin, os.Stdout)
+	}
 	s, err := newSQLSession(c, f, cluster)
 	if err != nil {
 		return err

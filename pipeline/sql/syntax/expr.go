@@ -1,5 +1,10 @@
 package syntax
 
+import (
+	"strconv"
+	"strings"
+)
+
 // At is a byte offset in the query. That of an operation is the offset of its operator.
 type At int
 
@@ -63,7 +68,7 @@ type (
 		Rename  []*Target // Each value is a *Name.
 	}
 
-	// Param is ${Name}.
+	// Param is ${Name}, or a numbered parameter, whose Name is $1, $2 and so on.
 	Param struct {
 		At
 		Name string
@@ -286,6 +291,18 @@ func LiteralText(x Expr, kind LiteralKind) (string, bool) {
 		return "", false
 	}
 	return l.Text, true
+}
+
+// Number returns the number of a parameter, or 0 if it has a name or an invalid number.
+func (p *Param) Number() int { return parameterNumber(p.Name) }
+
+func parameterNumber(name string) int {
+	digits, isNumbered := strings.CutPrefix(name, "$")
+	n, err := strconv.ParseUint(digits, 10, 16)
+	if !isNumbered || err != nil {
+		return 0
+	}
+	return int(n)
 }
 
 // ScalarQuery returns the query of x if x is a scalar subquery, and otherwise nil.

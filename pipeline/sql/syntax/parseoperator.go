@@ -260,7 +260,19 @@ func (p *parser) quantified(at At, x Expr, op string) Expr {
 }
 
 // byteCollations holds the names of the order that all text has.
-var byteCollations = []string{"c", "posix", "ucs_basic", "binary"}
+var byteCollations = []string{"c", "posix", "ucs_basic", "binary", "default"}
+
+func (p *parser) acceptByteCollation() bool {
+	name := 1
+	if p.is("collate", "pg_catalog", ".") {
+		name = 3
+	}
+	if !p.is("collate") || !p.isLabel(name) || !slices.Contains(byteCollations, strings.ToLower(p.peek(name).text)) {
+		return false
+	}
+	p.index += name + 1
+	return true
+}
 
 // postfixed parses the casts, subscripts and members that follow x.
 func (p *parser) postfixed(x Expr) Expr {
@@ -269,9 +281,7 @@ func (p *parser) postfixed(x Expr) Expr {
 		switch {
 		case p.accept("::"):
 			x = &Cast{At: at, X: x, Type: p.typeName()}
-		case p.is("collate") && p.isLabel(1) && slices.Contains(byteCollations, strings.ToLower(p.peek(1).text)):
-			p.next()
-			p.next()
+		case p.acceptByteCollation():
 		case p.accept("["):
 			x = p.subscript(x)
 			p.expect("]")

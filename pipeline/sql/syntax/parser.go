@@ -15,6 +15,9 @@ type parser struct {
 	// targetDepth is the depth of the item of the select list that is being parsed.
 	targetDepth int
 	written     map[Expr]string
+	tables      [][]string // the paths of the named tables so far
+	// place, if set, is the position of all nodes.
+	place *At
 }
 
 func fail(at int, hint, format string, args ...any) {
@@ -58,7 +61,12 @@ func (p *parser) leave() { p.depth-- }
 
 func (p *parser) peek(ahead int) token { return p.tokens[min(p.index+ahead, len(p.tokens)-1)] }
 
-func (p *parser) at() At { return At(p.peek(0).start) }
+func (p *parser) at() At {
+	if p.place != nil {
+		return *p.place
+	}
+	return At(p.peek(0).start)
+}
 
 func (p *parser) next() token {
 	p.index++
@@ -127,11 +135,12 @@ func (p *parser) label() Ident {
 	if !p.isLabel(0) {
 		panic(p.unexpected("a name"))
 	}
+	at := p.at()
 	t := p.next()
 	if t.kind == tokenQuotedName {
-		return Ident{At(t.start), t.text, t.text}
+		return Ident{at, t.text, t.text}
 	}
-	return Ident{At(t.start), t.text, p.text[t.start:t.end]}
+	return Ident{at, t.text, p.text[t.start:t.end]}
 }
 
 func (p *parser) name() string {

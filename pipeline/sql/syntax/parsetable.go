@@ -137,6 +137,7 @@ func (p *parser) tableName() Table {
 	for p.accept(".") {
 		t.Path = append(t.Path, p.label().Name)
 	}
+	p.tables = append(p.tables, t.Path)
 	return t
 }
 

@@ -14,6 +14,8 @@ func (p *parser) primary() Expr {
 		return &Literal{At: at, Kind: Null}
 	case p.is("true"), p.is("false"):
 		return &Literal{at, Bool, p.next().text}
+	case p.accept("current_schema", "(", ")"):
+		return &SessionValue{at, "current_schema"}
 	case isSessionValue(p.word(0)):
 		return &SessionValue{at, p.next().text}
 	case p.is("("):

@@ -227,13 +227,13 @@ func (s *scanner) numberWithBase() string {
 	return n.String()
 }
 
-// dollar scans ${name} or $tag$text$tag$.
+// dollar scans $1, ${name} or $tag$text$tag$.
 func (s *scanner) dollar() (tokenKind, string) {
 	const hint = "write ${name}, and declare the parameter with @param"
 	start := s.at
 	s.accept("$")
 	if isDigit(s.peek(0)) {
-		refuse(start, hint, "a numbered parameter")
+		return tokenParam, "$" + s.takeWhile(isDigit)
 	}
 	isParam := s.accept("{")
 	name := s.takeWhile(isAlnum)

@@ -1,4 +1,4 @@
-// Package syntax parses SQL queries.
+// Package syntax parses SQL queries, and the other statements of a read-only session.
 //
 // The grammar is that of PostgreSQL's SELECT, with DuckDB's extensions. A word that only DuckDB reserves, such as
 // QUALIFY, stays a name wherever PostgreSQL reads it as one. The exceptions are ASOF, SEMI, ANTI and POSITIONAL before
@@ -33,7 +33,29 @@ func (e *Error) Error() string { return e.Message }
 // Parse parses a text with one query.
 //
 // Errors: *Error.
-func Parse(text string) (q *Query, err error) {
+func Parse(text string) (*Query, error) {
+	return parse(text, func(p *parser) *Query {
+		q := p.statement()
+		q.written = p.written
+		return q
+	})
+}
+
+// ParseExpression parses an expression that stands in for a part of a query. All its nodes get the position of that part.
+//
+// Errors: *Error.
+func ParseExpression(text string, place At) (Expr, error) {
+	return parse(text, func(p *parser) Expr {
+		p.place = &place
+		x := p.expr()
+		if p.peek(0).kind != tokenEnd {
+			panic(p.unexpected("the end of the expression"))
+		}
+		return x
+	})
+}
+
+func parse[T any](text string, content func(*parser) T) (_ T, err error) {
 	defer func() {
 		switch v := recover().(type) {
 		case nil:
@@ -49,10 +71,7 @@ func Parse(text string) (q *Query, err error) {
 	if at := strings.IndexByte(text, 0); at >= 0 || !utf8.ValidString(text) {
 		fail(max(at, 0), "save the query as UTF-8", "the query is not valid text")
 	}
-	p := &parser{text: text, tokens: scan(text), written: map[Expr]string{}}
-	q = p.statement()
-	q.written = p.written
-	return q, nil
+	return content(&parser{text: text, tokens: scan(text), written: map[Expr]string{}}), nil
 }
 
 func (p *parser) statement() *Query {
