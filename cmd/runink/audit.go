@@ -40,5 +40,6 @@ lost when the leader changes.`,
 	c.Flags().StringVar(&req.Action, "action", "", "only actions with this prefix, such as \"secrets.\"")
 	c.Flags().BoolVar(&oldest, "oldest-first", false, "show the oldest entries first")
 	addOutputFlag(c)
+	c.AddCommand(newAuditQueriesCmd())
 	return c
 }

@@ -24,6 +24,7 @@ func newSQLCmd() *cobra.Command {
 	c := sqlcmd.New(runQueryOnCluster)
 	addClientFlags(c)
 	addPlanVersionFlag(c)
+	addListenFlags(c)
 	c.PreRun = func(c *cobra.Command, _ []string) {
 		var limit compile.PlanLimit
 		if herd := c.Flag("herd").Value.String(); herd != "" {

@@ -14,6 +14,7 @@ func TestIsLocalQuery(t *testing.T) {
 		"runink sql q --herd a":            false,
 		"runink sql --context=a":           false,
 		"runink sql --address a":           false,
+		"runink sql --listen :5432":        false,
 		"runink sql --help":                false,
 		"runink sql -hn1":                  false,
 		"/usr/lib/runink/slurm/sbatch sql": false,

@@ -1,0 +1,172 @@
+// Package sqlendpoint serves a cluster's managed tables through PostgreSQL's protocol, read-only.
+//
+// It holds no credentials. For each query it calls the API with the client's password, which decides what the client may
+// read, and receives files that are already masked for that client. The query itself runs in a process of package worker.
+//
+// The protocol is described in the chapter "Frontend/Backend Protocol" of PostgreSQL's manual.
+package sqlendpoint
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
+	"golang.org/x/net/netutil"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
+)
+
+// Config configures a Server. All limits must be positive.
+type Config struct {
+	Address string
+	// CertFile and KeyFile may be empty if Address is a loopback address. They are read for each connection.
+	CertFile, KeyFile string
+
+	MaxConnections, MaxQueries int
+	QueryMemory                int64
+	QueryTimeout, IdleTimeout  time.Duration
+
+	CacheDir  string
+	CacheSize int64
+
+	// WorkerPath and WorkerArgs, which start with the program's name, start a process that calls worker.Serve.
+	WorkerPath string
+	WorkerArgs []string
+	Log        *slog.Logger
+}
+
+// Server is a SQL endpoint.
+type Server struct {
+	Config
+	api      v1.QueryServiceClient
+	listener net.Listener
+	tls      *tls.Config // nil without a certificate
+	cache    *cache
+	running  chan struct{} // has an element for each query
+
+	mu       sync.Mutex
+	sessions map[uint32]*session
+	lastID   uint32
+}
+
+// spareConnections is the number of connections beyond MaxConnections that may be starting, or cancelling a query.
+const spareConnections = 64
+
+// Listen opens the address and the cache. api must have no credentials of its own. The caller must then call Serve.
+func Listen(ctx context.Context, cfg Config, api v1.QueryServiceClient) (*Server, error) {
+	s := &Server{Config: cfg, api: api, running: make(chan struct{}, cfg.MaxQueries), sessions: map[uint32]*session{}}
+	addr, err := net.ResolveTCPAddr("tcp", cfg.Address)
+	switch {
+	case err != nil:
+		return nil, errs.WrapAs(errs.Invalid, "listen", err)
+	case cfg.CertFile != "":
+		if s.tls, err = tlsConfig(cfg); err != nil {
+			return nil, err
+		}
+	case !addr.IP.IsLoopback():
+		return nil, errs.E(errs.Invalid, "listen", "%q is not a loopback address, so passwords would cross the network unencrypted", cfg.Address).WithHint("pass --cert and --key")
+	}
+	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr.String())
+	if err != nil {
+		return nil, errs.WrapAs(errs.Invalid, "", err)
+	}
+	s.listener = netutil.LimitListener(l, cfg.MaxConnections+spareConnections)
+	if s.cache, err = openCache(cfg.CacheDir, cfg.CacheSize); err != nil {
+		return nil, errors.Join(errs.WrapAs(errs.Invalid, "open the cache", err), l.Close())
+	}
+	return s, nil
+}
+
+func tlsConfig(cfg Config) (*tls.Config, error) {
+	var current atomic.Pointer[tls.Certificate]
+	load := func() error {
+		pair, err := tls.LoadX509KeyPair(cfg.CertFile, cfg.KeyFile)
+		if err != nil {
+			return errs.WrapAs(errs.Invalid, "load the certificate", err)
+		}
+		current.Store(&pair)
+		return nil
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if err := load(); err != nil {
+			cfg.Log.Warn("using the previous certificate", "err", err)
+		}
+		return current.Load(), nil
+	}}, load()
+}
+
+// Addr returns the address on which the server listens.
+func (s *Server) Addr() net.Addr { return s.listener.Addr() }
+
+// Serve serves until ctx is done. It then ends all sessions, and removes the cache.
+func (s *Server) Serve(ctx context.Context) error {
+	var wg sync.WaitGroup
+	wg.Go(func() { s.expireCache(ctx) })
+	wg.Go(func() {
+		<-ctx.Done()
+		s.listener.Close()
+	})
+	for ctx.Err() == nil {
+		conn, err := s.listener.Accept()
+		if err == nil {
+			wg.Go(func() { s.serveConnection(ctx, conn) })
+		} else if retry.Sleep(ctx, time.Second) == nil {
+			s.Log.Warn("cannot accept a connection", "err", err)
+		}
+	}
+	wg.Wait()
+	return errs.Wrap("remove the cache", s.cache.close())
+}
+
+func (s *Server) expireCache(ctx context.Context) {
+	for retry.Sleep(ctx, time.Minute) == nil {
+		if err := s.cache.trim(); err != nil {
+			s.Log.Warn("cannot remove unused files from the cache", "err", err)
+		}
+	}
+}
+
+// admit gives a session the key with which its client can cancel queries.
+func (s *Server) admit(session *session) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.sessions) >= s.MaxConnections {
+		return failure(codeTooManyConnections, "close a connection, or raise --max-connections", "the endpoint already has %d connections", len(s.sessions))
+	}
+	for session.key.ProcessID == 0 || s.sessions[session.key.ProcessID] != nil {
+		s.lastID++
+		session.key.ProcessID = s.lastID % (1 << 31)
+	}
+	session.key.SecretKey = make([]byte, 4)
+	rand.Read(session.key.SecretKey)
+	s.sessions[session.key.ProcessID] = session
+	return nil
+}
+
+func (s *Server) remove(session *session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sessions, session.key.ProcessID)
+}
+
+func (s *Server) cancel(request *pgproto3.CancelRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	session := s.sessions[request.ProcessID]
+	if session == nil || subtle.ConstantTimeCompare(session.key.SecretKey, request.SecretKey) != 1 {
+		return
+	}
+	if q := session.active.Load(); q != nil {
+		q.cancel(failure(codeCanceled, "", "canceling statement due to user request"))
+	}
+}

@@ -1,0 +1,6 @@
+@language("0.5")
+Scenario: Load the people
+
+  @source("file://people.csv", on_error=fail) @contract("people.odcs.yaml")
+
+  @sink("table://people", on_error=fail)
