@@ -18,7 +18,7 @@ func families() map[string][]string {
 	return map[string][]string{
 		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "iceberg", "python", "quality"},
 		"streams":      {"streams", "changes"},
-		"external":     {"connect", "llm", "logs"},
+		"external":     {"connect", "endpoint", "llm", "logs"},
 		"multinode":    {"spread", "scale", "nodes", "gpus"},
 		"controlplane": {"fleet", "barn", "checksums", "stored", "schedule", "accounting", "catalog", "annotations", "pages"},
 		"jobs":         {"system", "jobs", "queue", "replay"},
@@ -97,6 +97,7 @@ func peersByGroup() map[string][]string {
 		"streams":  {"flink", "bounded run", "NATS alone"},
 		"changes":  {"pg_recvlogical", "a tenth of the rows"},
 		"connect":  {"disk", `\copy`, "franz-go", "a tenth of the rows"},
+		"endpoint": {"postgres"},
 		"nodes":    {"one node"},
 		"gpus":     {"one GPU"},
 		"spread":   {"one node"},

@@ -70,6 +70,7 @@ func groups() []group {
 		{"gpus", "a sleeping step on six stand-in GPUs, compared with one", "none: nodes are processes on this machine", multinode.GPUs},
 		{"fleet", "control plane with 1,000 to 10,000 workers: idle, during an election, after a power cut", "none: nodes are processes on this machine", controlplane.Fleet},
 		{"connect", "external systems: S3, PostgreSQL, Kafka; memory usage of all connectors", "none: plain processes on loopback", external.Connect},
+		{"endpoint", "an aggregate through psql on the SQL endpoint, compared with PostgreSQL", "none: plain processes on loopback", external.Endpoint},
 		{"nodes", "reading an S3 object with three nodes, compared with one", "none: nodes are processes on this machine", multinode.Nodes},
 		{"launch", "time from the launch decision to the first instruction in a sandbox", "", node.Launch},
 		{"barn", "durable writes and linearizable reads", "none: plain processes on loopback", controlplane.Barn},
