@@ -159,3 +159,23 @@ func TestAccessIsRefused(t *testing.T) {
 	check(t, err)
 	expectCode(t, conn, "SELECT * FROM t", "28P01")
 }
+
+//test:covers cmd/runink/sqlendpoint cmd/runink/sql_listen.go
+func TestBadFlags(t *testing.T) {
+	s := newSite(t)
+	for flags, want := range map[string]string{
+		"--listen :0":                                 "is not a loopback address",
+		"--listen 127.0.0.1:0 --cert chain.pem":       "--cert and --key must be used together",
+		"--listen 127.0.0.1:0 --cert none --key none": "load the certificate",
+		"--listen 127.0.0.1:0 --herd dev":             "cannot be combined with --herd",
+		"--listen 127.0.0.1:0 SELECT":                 "cannot be combined with a query",
+		"--listen 127.0.0.1:0 --query-memory 1Mi":     "at least",
+		"--listen 127.0.0.1:0 --max-queries 0":        "must be positive",
+		"--listen " + s.address:                       "address already in use",
+		"--herd dev --max-queries 2 SELECT":           "--max-queries requires --listen",
+	} {
+		if _, err := s.CLI.Run(t.Context(), strings.Fields("sql "+flags)...); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", flags, err, want)
+		}
+	}
+}
