@@ -68,6 +68,7 @@ var parsedOnly = map[string]string{
 	"runink image verify build/signed --image build/metal":                                                                    "as above",
 
 	"runink slurmrestd --listen :6820 --cert chain.pem --key key.pem": "runs until interrupted; see TestSlurmrestdUsesOnlyTheCallersToken",
+	"runink sql --listen :5432 --cert chain.pem --key key.pem":        "runs until interrupted; see tools/e2e/sqlendpoint",
 
 	"runink node reseal n1":                               "covered by TestReseal, with its own machine",
 	"runink image revoke --keys site-keys old/runink.efi": "covered by TestRevokeAnImage, with its own image",

@@ -7,14 +7,13 @@
 package runinkv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -1084,27 +1083,24 @@ func file_runink_v1_annotation_proto_rawDescGZIP() []byte {
 	return file_runink_v1_annotation_proto_rawDescData
 }
 
-var (
-	file_runink_v1_annotation_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
-	file_runink_v1_annotation_proto_goTypes  = []any{
-		(*Annotation)(nil),                // 0: runink.v1.Annotation
-		(*AnnotatedData)(nil),             // 1: runink.v1.AnnotatedData
-		(*AnnotationFilter)(nil),          // 2: runink.v1.AnnotationFilter
-		(*ListAnnotationsRequest)(nil),    // 3: runink.v1.ListAnnotationsRequest
-		(*ListAnnotationsResponse)(nil),   // 4: runink.v1.ListAnnotationsResponse
-		(*AddAnnotationsRequest)(nil),     // 5: runink.v1.AddAnnotationsRequest
-		(*AddAnnotationsResponse)(nil),    // 6: runink.v1.AddAnnotationsResponse
-		(*DeleteAnnotationsRequest)(nil),  // 7: runink.v1.DeleteAnnotationsRequest
-		(*DeleteAnnotationsResponse)(nil), // 8: runink.v1.DeleteAnnotationsResponse
-		(*SetAnnotationStoreRequest)(nil), // 9: runink.v1.SetAnnotationStoreRequest
-		(*GetAnnotationStoreRequest)(nil), // 10: runink.v1.GetAnnotationStoreRequest
-		(*AnnotationStore)(nil),           // 11: runink.v1.AnnotationStore
-		(*AnnotationSnapshotRequest)(nil), // 12: runink.v1.AnnotationSnapshotRequest
-		(*AnnotationSnapshot)(nil),        // 13: runink.v1.AnnotationSnapshot
-		(*timestamppb.Timestamp)(nil),     // 14: google.protobuf.Timestamp
-	}
-)
-
+var file_runink_v1_annotation_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_runink_v1_annotation_proto_goTypes = []any{
+	(*Annotation)(nil),                // 0: runink.v1.Annotation
+	(*AnnotatedData)(nil),             // 1: runink.v1.AnnotatedData
+	(*AnnotationFilter)(nil),          // 2: runink.v1.AnnotationFilter
+	(*ListAnnotationsRequest)(nil),    // 3: runink.v1.ListAnnotationsRequest
+	(*ListAnnotationsResponse)(nil),   // 4: runink.v1.ListAnnotationsResponse
+	(*AddAnnotationsRequest)(nil),     // 5: runink.v1.AddAnnotationsRequest
+	(*AddAnnotationsResponse)(nil),    // 6: runink.v1.AddAnnotationsResponse
+	(*DeleteAnnotationsRequest)(nil),  // 7: runink.v1.DeleteAnnotationsRequest
+	(*DeleteAnnotationsResponse)(nil), // 8: runink.v1.DeleteAnnotationsResponse
+	(*SetAnnotationStoreRequest)(nil), // 9: runink.v1.SetAnnotationStoreRequest
+	(*GetAnnotationStoreRequest)(nil), // 10: runink.v1.GetAnnotationStoreRequest
+	(*AnnotationStore)(nil),           // 11: runink.v1.AnnotationStore
+	(*AnnotationSnapshotRequest)(nil), // 12: runink.v1.AnnotationSnapshotRequest
+	(*AnnotationSnapshot)(nil),        // 13: runink.v1.AnnotationSnapshot
+	(*timestamppb.Timestamp)(nil),     // 14: google.protobuf.Timestamp
+}
 var file_runink_v1_annotation_proto_depIdxs = []int32{
 	14, // 0: runink.v1.Annotation.timestamp:type_name -> google.protobuf.Timestamp
 	1,  // 1: runink.v1.Annotation.annotated_data_ref:type_name -> runink.v1.AnnotatedData

@@ -8,7 +8,6 @@ package runinkv1
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -151,23 +150,18 @@ type UnimplementedAnnotationServiceServer struct{}
 func (UnimplementedAnnotationServiceServer) List(context.Context, *ListAnnotationsRequest) (*ListAnnotationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
 }
-
 func (UnimplementedAnnotationServiceServer) Add(context.Context, *AddAnnotationsRequest) (*AddAnnotationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Add not implemented")
 }
-
 func (UnimplementedAnnotationServiceServer) Delete(context.Context, *DeleteAnnotationsRequest) (*DeleteAnnotationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
 }
-
 func (UnimplementedAnnotationServiceServer) SetStore(context.Context, *SetAnnotationStoreRequest) (*AnnotationStore, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetStore not implemented")
 }
-
 func (UnimplementedAnnotationServiceServer) GetStore(context.Context, *GetAnnotationStoreRequest) (*AnnotationStore, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetStore not implemented")
 }
-
 func (UnimplementedAnnotationServiceServer) Snapshot(context.Context, *AnnotationSnapshotRequest) (*AnnotationSnapshot, error) {
 	return nil, status.Error(codes.Unimplemented, "method Snapshot not implemented")
 }

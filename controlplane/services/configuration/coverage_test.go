@@ -36,7 +36,7 @@ var coveredBy = map[string]string{
 
 // notConfiguration lists the other methods of operators and admins, by the reason why no section covers them.
 var notConfiguration = map[string]string{
-	"it changes nothing": "ClusterService/Snapshot ClusterService/SnapshotReplica ClusterService/OfferAuthority IdentityService/WhoCan " +
+	"it changes nothing": "ClusterService/Snapshot ClusterService/SnapshotReplica ClusterService/OfferAuthority IdentityService/WhoCan QueryService/Log " +
 		"JobService/Wait JobService/Priorities HealthService/Check HealthService/CheckReplica NoticeService/Test SchedulerService/Decisions ArtifactService/OpenRejected",
 	"it is this service": "ConfigurationService/Export ConfigurationService/Apply",
 	"it is an action on the control plane": "ClusterService/RemoveMember ClusterService/RebuildMember ClusterService/TransferLeadership " +
