@@ -166,7 +166,11 @@ func (e *exprBinder) slice(n *syntax.Slice) *logical.Expr {
 	}
 	first, last := logical.IntLiteral(1, at), logical.IntLiteral(-1, at)
 	if n.Step == nil {
-		return scalarCall(at, "list_slice", []*logical.Expr{e.bind(n.X), number(n.From, first), number(n.To, last)})
+		whole, to := e.bind(n.X), last
+		if n.To != nil {
+			to = e.postgresBound(whole, number(n.To, nil), 0)
+		}
+		return scalarCall(at, "list_slice", []*logical.Expr{whole, e.postgresBound(whole, number(n.From, first), 1), to})
 	}
 	step := number(n.Step, nil)
 	isBackward := compare(at, "<", step, first)

@@ -21,7 +21,11 @@ func (e *exprBinder) operator(at offset, name string, left, right syntax.Expr) *
 			return e.shiftByMonths(at, name, e.bind(right), v, left)
 		}
 	}
-	return e.binary(at, name, e.bind(left), e.bind(right))
+	l, r := e.bind(left), e.bind(right)
+	if s := e.postgresMember(at, name, l, r); s != nil {
+		return s
+	}
+	return e.binary(at, name, l, r)
 }
 
 func (e *exprBinder) shiftByMonths(at offset, sign string, t *logical.Expr, v computedInterval, written syntax.Expr) *logical.Expr {

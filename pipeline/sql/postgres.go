@@ -227,3 +227,24 @@ func (b *binder) postgresIndex(whole, key *logical.Expr) *logical.Expr {
 	}
 	return choose(compare(key.At, ">", key, logical.IntLiteral(0, key.At)), key, null(key.Type, key.At))
 }
+
+// postgresBound keeps a bound of a slice from counting back from the end of a list. least is the bound's lowest value.
+func (b *binder) postgresBound(whole, bound *logical.Expr, least int64) *logical.Expr {
+	if !b.Postgres || whole.Type.Kind != types.ListKind || logical.IsPositive(bound) {
+		return bound
+	}
+	lowest := logical.IntLiteral(least, bound.At)
+	return choose(compare(bound.At, "<", bound, lowest), lowest, bound)
+}
+
+// postgresMember binds -> and ->> with a text that DuckDB may take for a path, such as '$ref'. It returns nil for any other operation.
+func (b *binder) postgresMember(at offset, name string, whole, key *logical.Expr) *logical.Expr {
+	mayBePath := logical.IsText(key.Type) && (key.Op != logical.OpText || strings.IndexAny(key.Literal, "$/") == 0)
+	if !b.Postgres || name != "->" && name != "->>" || !logical.IsJSON(whole.Type) || !mayBePath {
+		return nil
+	}
+	if name == "->>" {
+		return jsonText(jsonChild(at, whole, key))
+	}
+	return jsonChild(at, whole, key)
+}

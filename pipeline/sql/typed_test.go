@@ -126,12 +126,14 @@ func TestPostgresDialect(t *testing.T) {
 		"SELECT to_hex(-1) || ('a'::text::char(3) = 'a  ')":                                                           "fffffffftrue",
 		"SELECT date_part(p, TIME '00:00:01.5') FROM (VALUES ('second')) v(p)":                                        "1.5",
 		"SELECT '1'::bigint + 2147483647":                                                                             "2147483648",
-		"SELECT 7 / '2'":                                                                                              "3",
-		"SELECT 7 / 2":                                                                                                "3",
-		"SELECT coalesce(x, 0) FROM (VALUES (1), (NULL)) v(x) ORDER BY x DESC LIMIT 1":                                "0",
-		`SELECT 'a_' LIKE 'a\_' AND 'ab' NOT LIKE 'a\_'`:                                                              "true",
-		"SELECT 'abc' SIMILAR TO '_(b|d)%' AND 'abc' NOT SIMILAR TO 'a.c'":                                            "true",
-		"SELECT sum(g) FROM (SELECT generate_series(1, 4) AS g)":                                                      "10",
+		"SELECT (ARRAY[1, 2])[-1:2]::text || (ARRAY[1, 2])[1:-1]::text = '{1,2}{}'":                                   "true",
+		`SELECT '{"$ref": "a"}'::jsonb ->> '$ref'`:                                                                    "a",
+		"SELECT 7 / '2'": "3",
+		"SELECT 7 / 2":   "3",
+		"SELECT coalesce(x, 0) FROM (VALUES (1), (NULL)) v(x) ORDER BY x DESC LIMIT 1": "0",
+		`SELECT 'a_' LIKE 'a\_' AND 'ab' NOT LIKE 'a\_'`:                               "true",
+		"SELECT 'abc' SIMILAR TO '_(b|d)%' AND 'abc' NOT SIMILAR TO 'a.c'":             "true",
+		"SELECT sum(g) FROM (SELECT generate_series(1, 4) AS g)":                       "10",
 	} {
 		r := compileWithData(t, "@dialect(postgres)\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", "SELECT ("+query+") AS x FROM t")), "n.csv", "n\n1\n")
 		if r.Diags.HasErrors() {

@@ -41,7 +41,7 @@ var reasons = [count]string{
 	ResultWidth:     "only columns and casts have narrow types: any other number has the widest type of its kind, and rounding an integer gives an integer",
 	DivisionByZero:  "an exact division by zero is an error, as in PostgreSQL, because DuckDB's null hides bad data",
 	AsPostgres:      "where the databases differ in an edge case, as in substring, ~, corr and casts of text, the result may be PostgreSQL's",
-	InBothDialects:  "PostgreSQL's dialect gives a quotient a fixed scale, as a column needs; it computes powers and statistics in doubles, gives an infinite time no parts, does not make a struct of nulls null, and unnests structs into one column",
+	InBothDialects:  "PostgreSQL's dialect gives a quotient a fixed scale, as a column needs; it computes powers and statistics in doubles, gives an infinite time no parts, does not make a struct of nulls null, unnests structs into one column, and indexes only the arrays of JSON",
 	Characters:      "text functions work on code points with Unicode's simple case mapping, where DuckDB uses bytes, graphemes or a capital ß",
 	NullArgument:    "a null argument gives null, where DuckDB ignores it or gives an empty value",
 	UncheckedCall:   "a call may fail if the databases answer it only for nulls, for which they skip their checks",

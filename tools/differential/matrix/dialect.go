@@ -48,9 +48,9 @@ func (f failure) excuseInPostgres() exceptions.Exception {
 	switch {
 	case f.isUnspecified(), f.is("ntile") && strings.Contains(f.query, "ntile(x"), f.is("op_shift") && !alike(f.meaning, f.other):
 		return exceptions.Unspecified
-	case f.is("right") && strings.Contains(f.query, "-2147483648"), f.is("age") && strings.Contains(f.query, "infinity"), f.roundsShareOfMonth():
+	case f.is("right") && strings.Contains(f.query, "-2147483648"), f.is("age") && strings.Contains(f.query, "infinity"), f.roundsShareOfMonth(), f.passesThroughDouble():
 		return exceptions.OracleFault
-	case f.changesDepth(), f.is("unnest|op_contains") && strings.Contains(f.query, "[][]"):
+	case f.changesDepth(), f.is("unnest|op_contains|subscript") && strings.Contains(f.query, "[][]"):
 		return exceptions.ListDepth
 	case f.isFloatStatistic():
 		return exceptions.FloatStatistics
@@ -58,6 +58,8 @@ func (f failure) excuseInPostgres() exceptions.Exception {
 		return exceptions.InBothDialects
 	case f.is("lower|upper|initcap|like|regex.*") && matches(`[^[:ascii:]]`, f.query): // The server has the locale C.
 		return exceptions.Characters
+	case f.roundsDown() || strings.Contains(f.query, ":59.9999999'"):
+		return exceptions.Nanoseconds
 	case f.printsJSON():
 		return exceptions.JSONText
 	case f.is("to_char") && strings.Contains(f.query, "''"), strings.Contains(f.query, "TRY_CAST") && (f.got.isNull() || strings.Contains(f.got.String(), "NULL")) && matches(`NaN|Infinity|0x1F|'\.5'`, f.query+f.meaning.String()):
@@ -68,12 +70,19 @@ func (f failure) excuseInPostgres() exceptions.Exception {
 
 func (f failure) isAlikeInBothDialects() bool {
 	hasStructOfNulls := strings.Contains(f.query, "NULL}") && f.is("op_null|op_case")
-	isInexact := matches(`\b(pow|power|exp|ln|log|log10|sqrt|stddev\w*|var\w*)\(| \^ `, f.query) && (f.meaning.typ == "DECIMAL" || strings.Contains(f.query, "(("))
+	isInexact := matches(`\b(pow|power|exp|ln|log|log10|sqrt|degrees|stddev\w*|var\w*)\(| \^ `, f.query) && (f.meaning.typ == "DECIMAL" || strings.HasSuffix(f.types[0], "()"))
+	indexesScalar := f.is("json_arrow") && f.got.isNull() && !matches(`'[[{]`, f.query)
 	hasOtherScale := f.meaning.typ == "DECIMAL" && f.is("op_divide|op_multiply|avg|quotient_of_sum") && f.differsByAtMost(max(lastDigit(f.got.typ), lastDigitOf(f.meaning)))
 	isSingle := strings.Contains(f.query, "REAL") && strings.HasPrefix(f.got.typ, "DOUBLE")
 	hasNoParts := f.is("extract|date_part") && strings.Contains(f.query, "infinity") && f.got.isNull()
 	keepsStructs := f.is("unnest") && strings.Contains(f.query, "STRUCT")
-	return hasStructOfNulls || keepsStructs || hasNoParts || isInexact || hasOtherScale || isSingle
+	return hasStructOfNulls || indexesScalar || keepsStructs || hasNoParts || isInexact || hasOtherScale || isSingle
+}
+
+// passesThroughDouble reports whether PostgreSQL has lost the last microsecond of a time that it computes with doubles.
+func (f failure) passesThroughDouble() bool {
+	return f.is("op_multiply|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{12}`, f.query) && f.differsByAtMost(0.1) ||
+		f.is("to_timestamp") && f.differsOnlyIn(func(text string) string { return text[:min(len(text), len("1970-01-01 00:00:00.0000"))] })
 }
 
 // printsJSON reports whether a text differs only in how it spaces and orders JSON.
