@@ -22,7 +22,7 @@ func TestMissingFeaturesAreOnOnePage(t *testing.T) {
 
 // The guide must stay short enough to read through: about 25,000 words.
 func TestGuideLength(t *testing.T) {
-	const maxWords = 28_000
+	const maxWords = 26_000
 	_, guide, _ := strings.Cut(readFile(t, filepath.Join(root, "README.md")), "\n### Guide\n")
 	guide, _, _ = strings.Cut(guide, "\n#")
 	words := 0

@@ -38,7 +38,7 @@ gzip -9n "$share"/man/man1/*
 "$runink" completion zsh >"$share/zsh/vendor-completions/_runink"
 "$runink" completion fish >"$share/fish/vendor_completions.d/runink.fish"
 cp -r examples/flights/{states.dsl,data} "$share/doc/runink/examples/flights"
-cp -r examples/prometheus "$share/doc/runink/examples"
+cp -r examples/{prometheus,taxi} "$share/doc/runink/examples"
 {
   printf 'Runink, https://github.com/runink/runink, is under the Apache License 2.0, whose text comes first.\n'
   printf 'Its programs contain parts of Go and of Go modules, whose licences follow.\n\n'
