@@ -98,7 +98,7 @@ func peersByGroup() map[string][]string {
 		"streams":    {"flink", "bounded run", "NATS alone"},
 		"changes":    {"pg_recvlogical", "a tenth of the rows"},
 		"connect":    {"disk", `\copy`, "franz-go", "a tenth of the rows"},
-		"endpoint": {"postgres"},
+		"endpoint":   {"postgres"},
 		"nodes":      {"one node"},
 		"gpus":       {"one GPU"},
 		"spread":     {"one node"},
