@@ -251,16 +251,16 @@ func (c *Calendar) Overlapping(from, to time.Time) iter.Seq[Period] {
 // validatePartitioning checks the parameters and ranges, on which the control plane relies.
 func (p *Plan) validatePartitioning() error {
 	isTime := func(name string) bool {
-		return slices.ContainsFunc(p.Params, func(d Param) bool { return d.Name == name && d.Type == "time" })
+		return slices.Contains(PartitionParams, name) && slices.ContainsFunc(p.Params, func(d Param) bool { return d.Name == name && d.Type == "time" })
 	}
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
 		switch r := b.Range; {
 		case r == nil:
-		case p.Version < 5 || !isTime(r.From) || !isTime(r.To):
-			return fmt.Errorf("block %q: a range requires plan version 5, and parameters of type time", b.Name)
-		case b.Kind == KindSink && (p.Partitioned == nil || b.Appends):
-			return fmt.Errorf("block %q: only a partitioned pipeline can overwrite a range", b.Name)
+		case p.Partitioned == nil || !isTime(r.From) || !isTime(r.To):
+			return fmt.Errorf("block %q: a range must consist of the bounds of the pipeline's partition", b.Name)
+		case b.Appends:
+			return fmt.Errorf("block %q: a sink cannot both append and overwrite a range", b.Name)
 		}
 	}
 	if p.Partitioned == nil {
