@@ -18,7 +18,7 @@ func runsWithContent(r barn.Reader, digest string, written bool) (runs []string)
 	prefix := dataKey(digest, written)
 	r.Range(prefix, func(key string, _ barn.Value) bool {
 		runs = append(runs, strings.TrimPrefix(key, prefix))
-		return len(runs) < MaxVersions
+		return len(runs) < maxVersions
 	})
 	return runs
 }
@@ -57,7 +57,7 @@ func LastWriter(r barn.Reader, dataset string) (writer string, err error) {
 			writer = run
 		}
 		uses++
-		return writer == "" && uses < MaxVersions
+		return writer == "" && uses < maxVersions
 	})
 	return writer, err
 }

@@ -33,10 +33,8 @@ type Query struct {
 const (
 	defaultDepth = 5
 	maxNodes     = 2000
+	maxVersions  = 20 // maximum number of runs to follow from one dataset
 )
-
-// MaxVersions is the number of runs that the graph follows from one dataset.
-const MaxVersions = 20
 
 // Walk returns the part of the graph that q selects. Each node and edge appears once.
 //
@@ -135,7 +133,7 @@ func (w *walk) fromDataset() error {
 	prefix := usePrefix + escapeDataset(w.q.Dataset) + "/"
 	w.r.Range(prefix, func(key string, v barn.Value) bool {
 		useCount++
-		if useCount > MaxVersions {
+		if useCount > maxVersions {
 			w.out.Truncated = true
 			return false
 		}

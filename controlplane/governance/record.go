@@ -63,7 +63,7 @@ type Node struct {
 	Contract string           `json:"contract,omitempty"`
 	Schema   string           `json:"schema,omitempty"` // digest of the contract
 	Rejected map[string]int64 `json:"rejected,omitempty"`
-	// Writers lists up to MaxVersions runs whose rows were read from a managed table.
+	// Writers lists the latest runs whose rows were read from a managed table.
 	Writers []string `json:"writers,omitempty"`
 }
 

@@ -14,7 +14,7 @@ func (w *walk) followWriters(rec *Record, n *Node, depth int) error {
 		w.out.Truncated = true
 		return nil
 	}
-	w.out.Truncated = w.out.Truncated || len(n.Writers) == MaxVersions
+	w.out.Truncated = w.out.Truncated || len(n.Writers) >= maxVersions
 	for _, run := range n.Writers {
 		writer, err := w.record(run)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
@@ -178,6 +179,12 @@ func (m *Manager) lineage(ctx context.Context, r barn.Reader, spec *model.Spec, 
 		return nil, err
 	} else if s != nil {
 		o.Counts, o.Quality = s.Progress.Totals(), s.Quality
+	}
+	o.Writers = map[string][]string{}
+	for _, read := range spec.TableReads {
+		if o.Writers[read.Block], err = metastore.Writers(r, spec, read); err != nil {
+			return nil, err
+		}
 	}
 	return m.cfg.Lineage(o)
 }

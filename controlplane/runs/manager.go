@@ -78,6 +78,8 @@ type Outcome struct {
 	Parts   []model.Part
 	Quality []quality.Result
 	Ended   time.Time
+	// Writers holds the result of metastore.Writers for each source that reads a managed table. It is set only for the commit.
+	Writers map[string][]string
 }
 
 // Manager serves runs and agents on one replica. Leader-only features, such as sessions and the placement loop, work

@@ -32,6 +32,12 @@ func (n Name) versionKey(number int) string { return fmt.Sprintf("%s/%010d", n.k
 // owner is the name under which the table references its files.
 func (n Name) owner() string { return "table " + n.key() }
 
+// Exists reports whether the herd has the table.
+func (n Name) Exists(r barn.Reader) bool {
+	_, exists := r.Get(Prefix + n.key())
+	return exists
+}
+
 // HasFile reports whether a blob belongs to any version of the table.
 func (n Name) HasFile(r barn.Reader, digest string) bool {
 	return artifacts.IsReferencedBy(r, digest, n.owner())

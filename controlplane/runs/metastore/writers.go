@@ -7,15 +7,17 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 )
 
-// Writers returns the runs whose rows a source of a run reads: at most limit of them, the latest versions or partitions first. An
+const maxWriters = 20
+
+// Writers returns the runs whose rows a source of a run reads: at most 20 of them, the latest versions or partitions first. An
 // append whose version has expired is left out.
-func Writers(r barn.Reader, run *model.Spec, read model.TableRead, limit int) (runs []string, _ error) {
+func Writers(r barn.Reader, run *model.Spec, read model.TableRead) (runs []string, _ error) {
 	t, err := Read(r, Name{run.Herd, read.Table})
 	if err != nil {
 		return nil, err
 	}
 	if t.Layout == nil {
-		return t.writersOfVersion(r, read.Version, limit)
+		return t.writersOfVersion(r, read.Version)
 	}
 	within, err := IntervalOf(read, run.Params)
 	if err != nil {
@@ -28,12 +30,12 @@ func Writers(r barn.Reader, run *model.Spec, read model.TableRead, limit int) (r
 		return true
 	})
 	slices.Reverse(runs)
-	return runs[:min(len(runs), limit)], err
+	return runs[:min(len(runs), maxWriters)], err
 }
 
 // writersOfVersion follows the operations, because a compaction removes the parent of a version.
-func (t *Table) writersOfVersion(r barn.Reader, number, limit int) (runs []string, _ error) {
-	for len(runs) < limit {
+func (t *Table) writersOfVersion(r barn.Reader, number int) (runs []string, _ error) {
+	for len(runs) < maxWriters {
 		v, exists, err := versions.Get(r, t.versionKey(number))
 		if err != nil || !exists {
 			return runs, err

@@ -3,12 +3,10 @@ package lineage
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs"
-	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/services/openlineage"
 	"github.com/runink/runink/internal/errs"
@@ -36,7 +34,7 @@ func Record(o runs.Outcome) (json.RawMessage, error) {
 			}
 			for _, in := range o.Spec.TableReads {
 				if in.Block == b.Name {
-					n.Kind, n.Name, n.Snapshot = governance.KindDataset, in.URI(), in.Snapshot()
+					n.Kind, n.Name, n.Snapshot, n.Writers = governance.KindDataset, in.URI(), in.Snapshot(), o.Writers[b.Name]
 				}
 			}
 			for _, in := range o.Spec.Inputs {
@@ -147,31 +145,5 @@ func Store(tx *barn.Tx, _ barn.Meta, record json.RawMessage) error {
 	if err := json.Unmarshal(record, &r); err != nil {
 		return errs.E(errs.Corrupt, "decode lineage", "%w", err)
 	}
-	if err := addWriters(tx, &r); err != nil {
-		return err
-	}
 	return governance.Store(tx, r)
-}
-
-// addWriters sets Node.Writers, while the versions that the run has read cannot have expired.
-func addWriters(state barn.Reader, r *governance.Record) error {
-	if !slices.ContainsFunc(r.Nodes, func(n governance.Node) bool { return !n.Written && strings.HasPrefix(n.Name, plan.TableScheme) }) {
-		return nil
-	}
-	spec, _, err := model.ReadRun(state, "record lineage", r.Run)
-	if err != nil {
-		return err
-	}
-	for _, read := range spec.TableReads {
-		writers, err := metastore.Writers(state, &spec, read, governance.MaxVersions)
-		if err != nil {
-			return err
-		}
-		for i := range r.Nodes {
-			if n := &r.Nodes[i]; !n.Written && n.Name == read.URI() && n.Snapshot == read.Snapshot() && len(writers) > len(n.Writers) {
-				n.Writers = writers
-			}
-		}
-	}
-	return nil
 }
