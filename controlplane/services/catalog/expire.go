@@ -10,8 +10,10 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/retention"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/plan"
 )
 
 const (
@@ -73,7 +75,7 @@ func (s *Server) expireOld(ctx context.Context, c *cutoffs) error {
 	return nil
 }
 
-// expiredKeys returns the keys of the records that were last used before cutoff, except curated entries. It also
+// expiredKeys returns the keys of the records that were last used before cutoff, except curated entries and those of tables. It also
 // returns the keys of unreferenced job runs that are older than runCutoff.
 func expiredKeys(r barn.Reader, cutoff, runCutoff time.Time) (keys []string, err error) {
 	referenced := map[string]bool{}
@@ -83,12 +85,15 @@ func expiredKeys(r barn.Reader, cutoff, runCutoff time.Time) (keys []string, err
 				Time    time.Time `json:"time"`
 				Curated bool      `json:"curated"`
 				RunKey  string    `json:"run_key"`
+				Herd    string    `json:"herd"`
+				URI     string    `json:"uri"`
 			}
 			if err = json.Unmarshal(v.Data, &record); err != nil {
 				err = errs.E(errs.Corrupt, "expire catalog records", "%w", err).WithField(key)
 				return false
 			}
 			switch {
+			case table == string(entries) && isExistingTable(r, record.Herd, record.URI): // The entry may hold the only copy of a mark.
 			case record.Time.Before(cutoff) && !record.Curated, table == governance.JobRunPrefix && !referenced[key] && record.Time.Before(runCutoff):
 				keys = append(keys, key)
 			case record.RunKey != "":
@@ -101,4 +106,9 @@ func expiredKeys(r barn.Reader, cutoff, runCutoff time.Time) (keys []string, err
 		}
 	}
 	return keys, nil
+}
+
+func isExistingTable(r barn.Reader, herd, uri string) bool {
+	name, isTable := strings.CutPrefix(uri, plan.TableScheme)
+	return isTable && metastore.Name{Herd: herd, Table: name}.Exists(r)
 }
