@@ -7,6 +7,7 @@ package rewriter
 
 import (
 	"bufio"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -101,7 +102,7 @@ func (c *copier) filterRecord(record recordAccessor) (keep bool, err error) {
 		if err != nil {
 			return false, c.schemaMismatch()
 		}
-		if ok && c.subjects[pii.Subject(text)] {
+		if ok && (c.subjects[pii.Subject(text)] || c.Fields[i].Type != "string" && c.hasNestedSubject(text)) {
 			c.Dropped++
 			return false, nil
 		}
@@ -128,6 +129,24 @@ func (c *copier) masksWithNull(f plan.Field) bool {
 	def := formats.Find(c.Sink.Format)
 	isPlainText := f.Type == "string" && f.Stored == "" && c.Sink.FileOptions().Types[f.Name] == ""
 	return c.KeepTypes && def != nil && def.Columns != nil && f.Nullable && !isPlainText
+}
+
+// hasNestedSubject reports whether the JSON text of a list, struct or map has a subject as a part or a key.
+func (c *copier) hasNestedSubject(text string) bool {
+	if strings.IndexAny(text, "[{") != 0 {
+		return false
+	}
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	for token, err := d.Token(); err == nil; token, err = d.Token() {
+		switch token.(type) {
+		case string, json.Number:
+			if c.subjects[pii.Subject(fmt.Sprint(token))] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (c *copier) schemaMismatch() error {

@@ -161,6 +161,9 @@ func (s *server) Forget(req *v1.ForgetRequest, stream grpc.ServerStreamingServer
 	if err = w.searchAll(ctx); err == nil {
 		w.record.Annotations, err = annotations.Forget(ctx, s.h, req.GetHerd(), &subj.Subject, w.dryRun)
 	}
+	if err == nil && (w.foundInTables || w.record.Annotations > 0) {
+		err = w.reportLateReaders(ctx)
+	}
 	for _, name := range subj.cacheNames() {
 		if err == nil && !w.dryRun {
 			var n int

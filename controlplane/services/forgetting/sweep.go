@@ -32,6 +32,7 @@ type sweep struct {
 	record   *v1.Forgetting
 	complete bool // false if any location still contains the subject or cannot be searched
 
+	foundInTables bool
 	searched      map[string]bool // IDs of the runs already searched
 	reportedSinks map[string]bool // external sinks already reported
 }

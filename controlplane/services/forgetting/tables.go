@@ -49,13 +49,11 @@ func (w *sweep) searchTables(ctx context.Context) error {
 			return err
 		}
 	}
-	if w.record.OutputRows == before {
-		return nil
-	}
-	return w.reportLateReaders(ctx)
+	w.foundInTables = w.record.OutputRows > before
+	return nil
 }
 
-// reportLateReaders reports the runs that began during the search, and so may have copied the subject from a table.
+// reportLateReaders reports the runs that began during the search, and so may have copied the subject from a table or from the annotations.
 func (w *sweep) reportLateReaders(ctx context.Context) error {
 	v, err := w.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
