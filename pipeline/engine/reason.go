@@ -38,7 +38,7 @@ func (w *worker) reasonFor(b *block, r *sdk.Reject) rejectReason {
 		text = fmt.Sprintf("%s breaks %s", r.Field, r.Rule)
 	case b.UsesLLM() && (r.Rule != "" || w.r.job.RedactErrors):
 		text = llmRejectReason(r)
-	case r.Kind == sdk.KindStep && w.r.job.RedactErrors && (b.Step == nil || b.Step.Func != "" || !errorIsSafeToShow(b, r)):
+	case r.Kind == sdk.KindStep && w.r.job.RedactErrors && (b.Step == nil || b.Step.Func != "" || !w.errorIsSafeToShow(b, r)):
 		text = "the step rejected the row"
 	case r.Err != nil && r.Kind == sdk.KindStep:
 		text = fmt.Sprintf("%.200s", r.Err.Error())

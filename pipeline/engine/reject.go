@@ -54,7 +54,7 @@ func (in *blockInstance) reject(from *vector.Origins, r *sdk.Reject) error {
 
 // failOn returns the error for a row that must not be left out, unless a later change may still delete the row.
 func (w *worker) failOn(b *block, from *vector.Origins, r *sdk.Reject) (err error) {
-	failure := w.r.blockError(b, w.r.rejectError(b, from.Source, r, !w.r.job.RedactErrors || errorIsSafeToShow(b, r)))
+	failure := w.r.blockError(b, w.r.rejectError(b, from.Source, r, !w.r.job.RedactErrors || w.errorIsSafeToShow(b, r)))
 	if w.r.stream == nil {
 		return failure
 	}
@@ -178,15 +178,20 @@ func (w *worker) deadLetter(b *block, to []*edge, from *vector.Origins, r *sdk.R
 // errorIsSafeToShow reports whether the error for a rejected row may be shown unencrypted. Messages that contain no
 // row data are safe. A message from a Go step also counts as safe, because the step's author chose what it contains.
 // Errors from decoding or encoding a field, and conversion errors in expressions, are not safe, because they quote
-// the cell's value.
-func errorIsSafeToShow(b *block, r *sdk.Reject) bool {
+// the cell's value. Many functions quote an argument too, so beside personal data only the errors with a fixed text are safe.
+func (w *worker) errorIsSafeToShow(b *block, r *sdk.Reject) bool {
 	if b.UsesLLM() || b.IsExternal() {
 		return false // a model's answer or a library's exception may quote the row
 	}
-	if r.Kind == sdk.KindStep {
-		return b.Step != nil && b.Step.Func != "" || !errors.Is(r.Err, ops.ErrConvert)
+	switch {
+	case r.Kind != sdk.KindStep:
+		return r.Kind == sdk.KindDecode && r.Field == ""
+	case b.Step != nil && b.Step.Func != "":
+		return true
+	case w.r.hasPII:
+		return slices.Contains([]error{ops.ErrOverflow, ops.ErrDivide, ops.ErrNull, ops.ErrPad}, r.Err)
 	}
-	return r.Kind == sdk.KindDecode && r.Field == ""
+	return !errors.Is(r.Err, ops.ErrConvert)
 }
 
 // rejectError returns the error that fails a run when a block with on_error=fail rejects a row. Unless showDetails

@@ -109,6 +109,8 @@ type Run struct {
 	job   Job
 	g     *graph
 	exits []exit
+	// hasPII is the result of Plan.HasPII.
+	hasPII bool
 	// stream is nil in a bounded run.
 	stream *streaming.Runner
 	// task is nil if the slice runs as a whole.
@@ -155,7 +157,7 @@ func New(job Job) (*Run, error) {
 
 // prepare binds the steps of a slice and orders its stages, but opens nothing. pause is nil in a batch run.
 func prepare(job Job, pause *streaming.Pause) (*Run, *spill.Budget, error) {
-	r := &Run{job: job}
+	r := &Run{job: job, hasPII: job.Plan.HasPII()}
 	setup := setupOf(job.Plan, job.Env)
 	setup.Note, setup.ModelRequests = job.Note, job.ModelRequests
 	setup.Host = cmp.Or(job.Host, setup.Host)
