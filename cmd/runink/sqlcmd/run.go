@@ -101,6 +101,9 @@ func (s *sqlSession) listValues(ctx context.Context, c *cobra.Command, q *compil
 	if err := r.run(ctx, c, q); err != nil {
 		return nil, err
 	}
+	if p := r.compiled.Plans[0]; slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return p.WritesPII(&b) }) {
+		return nil, errs.E(errs.Invalid, "PIVOT", "its values are personal data, which the names of columns could not mask").WithHint("list the values with IN, or group by the column instead")
+	}
 	for _, row := range r.table.Rows {
 		values = append(values, *row[0])
 	}

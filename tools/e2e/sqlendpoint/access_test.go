@@ -179,3 +179,23 @@ func TestBadFlags(t *testing.T) {
 		}
 	}
 }
+
+//test:covers controlplane/services/catalog controlplane/services/forgetting pipeline/rewriter pipeline/engine/reject.go cmd/runink/sqlcmd
+func TestDerivedPersonalDataStaysHidden(t *testing.T) {
+	s := newSite(t)
+	s.withPeople()
+	s.write("cities", "SELECT city FROM people WHERE id = 1")
+	s.write("nested", "SELECT id, {'a': [email]} AS contact FROM people")
+	viewer := s.as("viewer").connect(t)
+	s.run("catalog", "set", herd+"/table://people", "--column", "city", "--tag", "pii")
+	expectRows(t, viewer, "SELECT city FROM cities", "***")
+
+	for _, query := range []string{"SELECT regexp_matches('a', email || '(') FROM people", "PIVOT people ON email USING count(*)"} {
+		if _, err := s.CLI.Run(t.Context(), "sql", "--language", "0.5", "--herd", herd, query); err == nil || strings.Contains(err.Error(), "@example.org") {
+			t.Errorf("%s: got %v, want an error without an address", query, err)
+		}
+	}
+
+	s.run("forget", "ann@example.org", "--herd", herd)
+	expectRows(t, viewer, "SELECT id FROM nested", "2")
+}
