@@ -137,7 +137,7 @@ func (x *expansion) managedTableNamed(text string, at int) (uri string, _ error)
 	if err != nil || x.s.Stream != nil {
 		return "", nil
 	}
-	if name == plan.AnnotationsTable {
+	if name == plan.AnnotationsTable && x.Server() == nil { // The SQL endpoint does not have it.
 		return plan.AnnotationsURI, nil
 	}
 	switch _, err := x.s.managedTables.find(x.s.herd, name, 0); {

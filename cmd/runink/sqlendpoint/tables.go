@@ -41,6 +41,19 @@ func (c *session) provideTables(ctx context.Context, request *worker.Request, te
 		request.Tables, err = c.listTables(ctx)
 		return err
 	}
+	for range maxResolutions {
+		request.Tables = nil
+		if err = c.provideLatestVersions(ctx, request, text); !errors.Is(err, errs.Conflict) {
+			break
+		}
+	}
+	return err
+}
+
+// maxResolutions limits how often a query starts again because a compaction, an erasure or a mark has changed its files.
+const maxResolutions = 3
+
+func (c *session) provideLatestVersions(ctx context.Context, request *worker.Request, text *syntax.QueryText) error {
 	resolution := &v1.ResolveQueryRequest{RequestId: apiclient.NewRequestID(), Herd: c.herd, Statement: shortened(text.Redacted)}
 	for _, path := range text.Tables {
 		if names, isSystem := request.Session.Candidates(path); !isSystem {
@@ -76,7 +89,7 @@ func shortened(statement string) string {
 }
 
 func (c *session) provideFiles(ctx context.Context, query uint64, t *v1.QueryTable, dir string) error {
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil { // An earlier resolution may have filled it.
 		return err
 	}
 	cache := c.server.cache
