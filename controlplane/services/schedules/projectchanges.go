@@ -114,23 +114,19 @@ func (c *comparison) changes() (all []*apiv1.ProjectChange, _ error) {
 			all = append(all, change)
 		}
 	}
-	addsAny := slices.ContainsFunc(all, func(change *apiv1.ProjectChange) bool { return change.Action == actionAdd })
 	for _, d := range c.deployed {
 		if c.isRemoved(d) {
-			all = append(all, c.removalOf(d, addsAny))
+			all = append(all, c.removalOf(d))
 		}
 	}
 	slices.SortFunc(all, func(a, b *apiv1.ProjectChange) int { return strings.Compare(a.Pipeline, b.Pipeline) })
 	return all, nil
 }
 
-// removalOf is breaking if the pipeline may have moved, and would read its sources from the start under its new name. Its tables
-// show whether it has, but it need not write any.
-func (c *comparison) removalOf(d deployed, addsAny bool) *apiv1.ProjectChange {
+// removalOf is breaking if the pipeline would repeat its work when it returns, under another name or by a rollback.
+func (c *comparison) removalOf(d deployed) *apiv1.ProjectChange {
 	change := &apiv1.ProjectChange{Pipeline: d.Name, Action: actionRemove, Details: c.abandonedTables(d)}
-	tables := d.plan.ManagedTables(plan.KindSink)
-	mayHaveMoved := len(tables) == 0 && addsAny || slices.ContainsFunc(tables, func(name string) bool { return c.isWritten[name] })
-	if mayHaveMoved && hasState(d.plan) {
+	if hasState(d.plan) {
 		change.Breaking = true
 		change.Details = append(change.Details, fmt.Sprintf("loses its state; if the file has moved, add @name(%q)", d.Name))
 	}

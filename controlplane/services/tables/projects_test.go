@@ -160,7 +160,7 @@ func TestPauseByHandOutlivesAnApply(t *testing.T) {
 	s.expectSchedules("shop/a:raw:active shop/b:raw:active")
 }
 
-func TestMoveThatWouldRepeatWorkIsBreaking(t *testing.T) {
+func TestRemovalThatWouldRepeatWorkIsBreaking(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
 	export := pipeline{name: "export", partitioned: &plan.Partitioning{By: plan.ByDay, Since: firstDay}} // It writes no table.
 	log := follower("log", "raw")
@@ -172,7 +172,7 @@ func TestMoveThatWouldRepeatWorkIsBreaking(t *testing.T) {
 	}
 	expectError(t, p.apply(), "breaking change in export, log")
 	p.pipelines = nil
-	p.mustApply()
+	expectError(t, p.apply(), "breaking change in export, log")
 }
 
 func TestApplyAcceptsAReaderOfANewColumn(t *testing.T) {
