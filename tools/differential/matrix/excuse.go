@@ -99,6 +99,7 @@ func (f failure) isOracleFault() bool {
 		f.is("initcap") && matches(`[^[:ascii:]]`, f.query) && f.differsOnlyIn(strings.ToLower) || // PostgreSQL's C locale has no other letters.
 		f.is("json_valid") && f.verdict == wrongValue && matches(`(?i)'-?(nan|inf|infinity)'`, f.query) || // RFC 8259 has no such numbers.
 		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN|BLOB|INT|DECIMAL|DOUBLE|REAL`, f.query) && strings.Contains(f.query, "VARCHAR") || // It compares texts, unlike its own =.
+		f.is("struct_(has|contains|position|indexof)") && strings.Contains(f.query, "TIME ZONE") && strings.Contains(f.query, "TIMESTAMP_NS") || // Its own = fails for these types.
 		f.is("uuid_extract_version") && f.want().String() == `UINTEGER "54"` || // It takes the digit f for its character.
 		f.is("uuid_extract_timestamp") && strings.Contains(strings.ToLower(f.query), "'f") && f.verdict == wrongValue || // It takes the first bit for a sign.
 		f.is(".*_cosine_.*") && strings.Contains(f.got.String(), "nan") && f.verdict == wrongValue || // It clamps NaN to -1.
