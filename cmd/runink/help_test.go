@@ -17,7 +17,7 @@ import (
 func usageProblem(line string) string {
 	var args []string
 	for _, a := range regexp.MustCompile(`'[^']*'|"[^"]*"|(?:\$\([^)]*\)|\S)+`).FindAllString(line, -1) {
-		if a[0] == '#' || strings.Trim(a, "|<>") == "" { // The rest is for the shell.
+		if a[0] == '#' || a == "2>" || strings.Trim(a, "|<>") == "" { // The rest is for the shell.
 			break
 		}
 		args = append(args, strings.Trim(a, `'"`))
