@@ -125,7 +125,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 		{"unknown flag", "run --hurd analytics count.dsl", exitUsage, []string{"--hurd", hint}},
 		{"unknown command", "rnu count.dsl", exitUsage, []string{"rnu", hint}},
 		{"unknown verb", "herd pit analytics", exitUsage, []string{"pit", hint}},
-		{"missing argument", "run", exitUsage, []string{"one FILE.dsl or FILE.bundle", hint}},
+		{"missing argument", "run", exitUsage, []string{"one FILE.dsl, FILE.bundle or DIR", hint}},
 		{"size with a wrong unit", "herd put other --memory 1GB", exitUsage, []string{"--memory", "1GB", hint}},
 		{"negative number", "herd put other --cpu -1", exitUsage, []string{"cpu", hint}},
 		{"bad name", "herd put Other_1", exitUsage, []string{"herd.name", hint}},
