@@ -95,7 +95,7 @@ func TestNameAndLanguageAnnotations(t *testing.T) {
 		scenario(`@language(0.5) @name("hr-load")`, "A"):                          "[hr-load]",
 		"@name(hr)\nFeature: F\n" + scenario("", "A") + scenario("@name(x)", "B"): "[hr-a][x]",
 		scenario("@name(load-b)", "A") + scenario("", "B"):                        `two scenarios are named "load-b"`,
-		scenario(`@name("hr/load")`, "A"):                                         `as in "hr-load"`,
+		scenario(`@name("hr/load")`, "A"):                                         `as in "hr.load"`,
 		scenario(`@name("")`, "A"):                                                "invalid pipeline name",
 		scenario("@name(a) @name(b)", "A"):                                        "more than one @name",
 		scenario("@language(9.0)", "A"):                                           `unknown language version "9.0"`,

@@ -45,7 +45,7 @@ func (s *scenario) statedName(section []*lang.Annotation) *lang.Value {
 	case len(v.Text) > maxStatedName:
 		s.badValue(*v, "the pipeline name has %d characters", len(v.Text)).WithHint("use at most %d", maxStatedName)
 	case valid != v.Text:
-		s.badValue(*v, "invalid pipeline name %q", v.Text).WithHint("use at most 40 lower-case letters, digits and hyphens, as in %q", valid)
+		s.badValue(*v, "invalid pipeline name %q", v.Text).WithHint("use lower-case letters, digits and hyphens, at most 40 between dots, as in %q", valid)
 	}
 	return v
 }
