@@ -1,6 +1,6 @@
 -- Times of day, intervals, UUIDs and enums
 SELECT (t::time + INTERVAL '7 hours')::text, t::time <= '09:30', hour(t::time), DATE '2024-01-01' + t::time FROM times
-SELECT (t::time - '9:30:00')::text, (t::time + '90 minutes')::text FROM times
+SELECT (t::time - '9:30:00')::text, (t::time - '90 minutes')::text FROM times
 SELECT '1 mon' + day::timestamp, '36 hours' + day::timestamp FROM orders
 SELECT id, age(day, DATE '2020-02-29')::text, (day + age(day, DATE '2020-02-29')), extract(year FROM age(day, DATE '2020-02-29')) FROM orders
 SELECT max(i)::text, min(i)::text, count(DISTINCT i), count(*) FILTER (i > '3 days') FROM (VALUES (INTERVAL '2 days'), (INTERVAL '10 days'), (INTERVAL '1 month'), (INTERVAL '30 days'), (INTERVAL '300 years')) v (i)
