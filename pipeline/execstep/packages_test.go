@@ -16,7 +16,7 @@ import (
 
 const withPackages = ` @requires(system="python", packages="build/site-packages")`
 
-func TestPackages(t *testing.T) {
+func TestPackagesOfAStep(t *testing.T) {
 	usePython(t)
 	f := newFolder(t)
 	f.writeStep("import greeting; return [greeting.ANSWER] * len(rows)")

@@ -77,7 +77,7 @@ var matrix = []rule{
 	{"init", []string{"internal"}},
 	{"cmd/runink/admin", []string{"api", "sdk", "internal", "netpol", "slice", "controlplane", "init/host", "image"}},
 	{"cmd/runink/clibase", []string{"internal", "pipeline"}},
-	{"cmd/runink/sqlcmd", []string{"internal", "pipeline", "cmd/runink/clibase"}},
+	{"cmd/runink/sqlcmd", []string{"sdk", "internal", "pipeline", "cmd/runink/clibase"}},
 	{"cmd/runink/sqlexec", nil},
 	{"cmd", []string{"api", "sdk", "internal", "pipeline", "connectors", "netpol", "slice", "agent", "controlplane", "init", "image"}},
 	{"image", []string{"api", "internal"}},

@@ -161,7 +161,7 @@ func TestAccessIsRefused(t *testing.T) {
 }
 
 //test:covers cmd/runink/sqlendpoint cmd/runink/sql_listen.go
-func TestBadFlags(t *testing.T) {
+func TestBadEndpointFlags(t *testing.T) {
 	s := newSite(t)
 	for flags, want := range map[string]string{
 		"--listen :0":                                 "is not a loopback address",
