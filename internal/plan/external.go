@@ -35,7 +35,7 @@ type External struct {
 	Processes int           `json:"processes,omitempty"`  // maximum for each slice; 0 lets the engine decide
 }
 
-// Packages is a folder from `pip install --target`. It is not part of the bundle, because it is large and rarely changes.
+// Packages is a directory from `pip install --target`. It is not part of the bundle, because it is large and rarely changes.
 // A submission supplies its tar archive as an input that has the name of the step.
 type Packages struct {
 	Dir    string `json:"dir"`    // relative to the .dsl file
@@ -130,7 +130,7 @@ func validateExternal(b *Block) error {
 		return errors.New("the step has an invalid timeout, batch size or number of processes")
 	}
 	if p := x.Packages; p != nil && (p.Dir == "" || p.Size <= 0 || p.Size > MaxPackages) {
-		return errors.New("the step's packages have no folder or an invalid size")
+		return errors.New("the step's packages have no directory or an invalid size")
 	}
 	for _, name := range x.Files {
 		if !fs.ValidPath(name) {

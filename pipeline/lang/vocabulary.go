@@ -199,7 +199,7 @@ var vocabulary = map[string]*annotationSpec{
 			{"disk", "The maximum size of a file that the slice can write, such as `1Gi`"},
 			{"gpu", "The number of GPUs, such as `1`, or a type and a count: `gpu=\"h100:2\"`"},
 			{"system", "The root file system of a [Python step or an exec step](../pipelines/python.md#in-a-cluster)"},
-			{"packages", "A folder of [Python packages](../pipelines/python-packages.md) for a Python step or an exec step"},
+			{"packages", "A directory of [Python packages](../pipelines/python-packages.md) for a Python step or an exec step"},
 			{"label", "Labels that the node must have: `label=[\"disk=ssd\"]`"},
 			{"time", "The slice's time limit, such as `10m`"},
 		},

@@ -20,7 +20,7 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// addPackages records the folder of packages= with the digest of its archive.
+// addPackages records the directory of packages= with the digest of its archive.
 func (p *parser) addPackages(v lang.Value) {
 	dir := path.Clean(v.Text)
 	if path.IsAbs(dir) || strings.Contains(dir, "${") {
@@ -36,23 +36,23 @@ func (p *parser) addPackages(v lang.Value) {
 	p.digests[dir+"/"] = []byte(packages.Digest)
 }
 
-// ArchivePackages writes a folder of Python packages as a tar archive, and describes the archive. dir is relative to
+// ArchivePackages writes a directory of Python packages as a tar archive, and describes the archive. dir is relative to
 // base, which is the directory of the .dsl file. The same files give the same archive, whatever their dates and modes.
 //
 // Errors: Invalid, with a hint.
 func ArchivePackages(w io.Writer, base, dir string) (*plan.Packages, error) {
 	root := os.DirFS(filepath.Join(base, dir))
 	invalid := func(format string, args ...any) *errs.Error {
-		return errs.E(errs.Invalid, "read the packages in "+dir, format, args...).WithHint("create the folder with: pip install --target %s -r requirements.txt", dir)
+		return errs.E(errs.Invalid, "read the packages in "+dir, format, args...).WithHint("create the directory with: pip install --target %s -r requirements.txt", dir)
 	}
 	entries, err := fs.ReadDir(root, ".")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, invalid("the folder does not exist")
+		return nil, invalid("the directory does not exist")
 	case err != nil:
 		return nil, invalid("%w", err)
-	case !slices.ContainsFunc(entries, isDistribution): // Any other folder might hold credentials.
-		return nil, invalid("the folder has no installed package, because it has no *.dist-info")
+	case !slices.ContainsFunc(entries, isDistribution): // Any other directory might hold credentials.
+		return nil, invalid("the directory has no installed package, because it has no *.dist-info")
 	}
 	digest := sha256.New()
 	out := &limitedWriter{Writer: io.MultiWriter(w, digest)}
@@ -124,7 +124,7 @@ func isDatedBytecode(root fs.FS, name string) (bool, error) {
 	return len(content) <= flagsAt || content[flagsAt]&hashBased == 0, err
 }
 
-var errTooLarge = fmt.Errorf("the folder exceeds %d MiB", plan.MaxPackages>>20)
+var errTooLarge = fmt.Errorf("the directory exceeds %d MiB", plan.MaxPackages>>20)
 
 // limitedWriter fails once it has been given more than plan.MaxPackages bytes.
 type limitedWriter struct {
