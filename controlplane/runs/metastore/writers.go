@@ -7,9 +7,10 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 )
 
+// maxWriters is the number of runs at which the lineage graph reports that it is truncated.
 const maxWriters = 20
 
-// Writers returns the runs whose rows a source of a run reads: at most 20 of them, the latest versions or partitions first. An
+// Writers returns the runs whose rows a source of a run reads: at most maxWriters of them, the latest versions or partitions first. An
 // append whose version has expired is left out.
 func Writers(r barn.Reader, run *model.Spec, read model.TableRead) (runs []string, _ error) {
 	t, err := Read(r, Name{run.Herd, read.Table})

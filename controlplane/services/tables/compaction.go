@@ -30,10 +30,13 @@ type compactor struct {
 }
 
 func (c *compactor) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		if err := c.watch(ctx); ctx.Err() == nil && !errors.Is(err, barn.ErrCompacted) {
+	for {
+		err := c.watch(ctx)
+		if ctx.Err() == nil && !errors.Is(err, barn.ErrCompacted) {
 			c.h.Log.Warn("cannot watch the tables for small files", "err", err)
-			_ = retry.Sleep(ctx, readerPoll) // The loop ends with the context.
+		}
+		if retry.Sleep(ctx, readerPoll) != nil {
+			return
 		}
 	}
 }

@@ -110,7 +110,7 @@ func loadHours(ctx context.Context, c *devcluster.Cluster, first, count int) err
 	return awaitDerived(ctx, c, last)
 }
 
-// awaitDerived waits until the second pipeline has written a partition, and has no other left to run.
+// awaitDerived waits until the second pipeline has written a partition.
 func awaitDerived(ctx context.Context, c *devcluster.Cluster, hour int) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
