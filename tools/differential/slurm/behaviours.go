@@ -80,6 +80,7 @@ var behaviours = []Behaviour{
 	))},
 	{"Only nodes know the numbers of cores and GPUs", anyOf(
 		in(`CPU_IDs job_resources\..*(sockets.*|used|allocated_cpus)`), all(apartFrom(`\(IDX:[^)]*\)`), anyOf(slurmSays(`(?s).*IDX:\d.*`), in(`gres_used`))),
+		all(of("sinfo --json"), isRow, splitByGPUNumbers),
 		all(of("scontrol show job"), in(`Nodes Mem GRES order.of.keys`), func(d difference) bool { return d.job != nil && strings.Contains(d.job.options["nodelist"], ",") }),
 		all(environment, in(`CUDA_VISIBLE_DEVICES GPU_DEVICE_ORDINAL ROCR_VISIBLE_DEVICES ZE_AFFINITY_MASK SLURM_(JOB|STEP)_GPUS`), slurmSays(`[\d,]+`), runinkSays(`[\d,]+`)),
 	)},

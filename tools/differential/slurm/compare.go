@@ -28,6 +28,7 @@ type difference struct {
 	refusal       string // what the clusters wrote to standard error
 	state         string // of that row in Slurm
 	scenario      *scenario
+	slurmRows     map[string]map[string]string // all rows of Slurm's output, by key
 }
 
 // comparison holds the cases of one command.
@@ -37,6 +38,7 @@ type comparison struct {
 }
 
 func (s *scenario) compare(c command, slurm, runink output) (result comparison) {
+	var slurmRows map[string]map[string]string
 	add := func(key, field, want, got string) {
 		result.cases++
 		j := cmp.Or(s.jobOf(key), c.job)
@@ -44,7 +46,7 @@ func (s *scenario) compare(c command, slurm, runink output) (result comparison) 
 			want, got = strings.ReplaceAll(want, elementToken, j.token), strings.ReplaceAll(got, elementToken, j.token)
 		}
 		if !equivalent(field, want, got, time.Since(s.began)) {
-			result.differences = append(result.differences, difference{c.class, c.line, key, field, want, got, j, slurm.stderr + runink.stderr, s.stateOf(cmp.Or(key, c.job.key())), s})
+			result.differences = append(result.differences, difference{c.class, c.line, key, field, want, got, j, slurm.stderr + runink.stderr, s.stateOf(cmp.Or(key, c.job.key())), s, slurmRows})
 		}
 	}
 	add("", exitField, strconv.Itoa(slurm.code), strconv.Itoa(runink.code))
@@ -53,6 +55,7 @@ func (s *scenario) compare(c command, slurm, runink output) (result comparison) 
 	}
 	want, wantOrder := index(c.parse(s.slurm.normalize(slurm.stdout)))
 	got, gotOrder := index(c.parse(s.runink.normalize(runink.stdout)))
+	slurmRows = want
 	for _, key := range union(want, got) {
 		if want[key] == nil || got[key] == nil {
 			add(key, rowField, rowText(want[key]), rowText(got[key]))

@@ -128,3 +128,21 @@ func showsDefaultTime(d difference) bool {
 		return p.DefaultTime > 0 && runinkSays(fmt.Sprintf(`#?%[1]d|(00:)?%[1]d:00`, p.DefaultTime))(d)
 	})
 }
+
+// splitByGPUNumbers matches the rows of a partition in which Slurm has separated nodes that use as many GPUs, but other ones.
+func splitByGPUNumbers(d difference) bool {
+	partition, _, _ := strings.Cut(d.row, " ")
+	usedByCount := map[string]string{}
+	for key, fields := range d.slurmRows {
+		if !strings.HasPrefix(key, partition+" ") {
+			continue
+		}
+		used := fields["gres.used"]
+		count, _, _ := strings.Cut(used, "(IDX:")
+		if other, ok := usedByCount[count]; ok && other != used {
+			return true
+		}
+		usedByCount[count] = used
+	}
+	return false
+}
