@@ -37,7 +37,11 @@ func (s *scenario) loadODCS(v lang.Value) *graph.Schema {
 	sc := &graph.Schema{}
 	sc.Name, sc.Contract, sc.Pos = v.Text, true, plan.Pos{File: s.directories.shown(file)}
 	var unenforced []error
-	if sc.Fields, unenforced, err = odcs.Read(data, name); err == nil {
+	sc.Fields, unenforced, err = odcs.Read(data, name)
+	if err == nil && s.Language.KeepsDeclaredTypes {
+		err = odcs.ApplyPrecisions(sc.Fields, data, name)
+	}
+	if err == nil {
 		for i := range sc.Fields {
 			for _, r := range sc.Fields[i].Rules {
 				if r.Name == member.RuleName {
@@ -74,6 +78,9 @@ func (s *scenario) addMemberRules(b *graph.Block, v lang.Value) {
 	data, err := os.ReadFile(s.directories.path(file))
 	if err == nil {
 		schema.Fields, err = odcs.ReadStrict(data, name)
+	}
+	if err == nil && s.Language.KeepsDeclaredTypes {
+		err = odcs.ApplyPrecisions(schema.Fields, data, name)
 	}
 	if err != nil {
 		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s: %v", v.Text, err).WithHint(memberRulesHint)

@@ -105,7 +105,7 @@ func (e *exportedElement) setType(f *plan.Field, typ string) {
 	case list:
 		e.LogicalType, e.Items = "array", &exportedElement{LogicalType: logicalTypeOf(elem)}
 	case exact:
-		e.LogicalType, e.PhysicalType = "number", fmt.Sprintf("decimal(%d,%d)", plan.Digits(typ), scale)
+		e.LogicalType, e.PhysicalType = "number", fmt.Sprintf("decimal(%d,%d)", (&plan.Field{Type: typ, Stored: f.Stored}).Digits(), scale)
 	case logicalTypeOf(typ) != "integer" || integerType.MatchString(typ):
 		e.LogicalType = logicalTypeOf(typ)
 	default:

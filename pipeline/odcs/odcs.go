@@ -154,6 +154,20 @@ var logicalTypes = map[string]plan.Field{
 // decimalType matches the physical types that mark a number as exact.
 var decimalType = regexp.MustCompile(`(?i)^(?:decimal|numeric)\(\s*(\d+)\s*,\s*(\d+)\s*\)$`)
 
+// precision returns the arguments of an exact number's physical type. digits is -1 if they are too large to parse.
+func (p *property) precision() (digits, scale int, isDecimal bool) {
+	m := decimalType.FindStringSubmatch(p.PhysicalType)
+	if m == nil || p.LogicalType != "number" {
+		return 0, 0, false
+	}
+	digits, err := strconv.Atoi(m[1])
+	scale, scaleErr := strconv.Atoi(m[2])
+	if err != nil || scaleErr != nil {
+		return -1, 0, true
+	}
+	return digits, scale, true
+}
+
 // fieldType returns a field that has only the type information of the property's column.
 func (p *property) fieldType() (plan.Field, error) {
 	if text := customProperties(p.Custom).text(keyShape); text != "" {
@@ -177,13 +191,11 @@ func (p *property) fieldType() (plan.Field, error) {
 	if !ok {
 		return f, fmt.Errorf("logicalType %q is not supported", p.LogicalType)
 	}
-	m := decimalType.FindStringSubmatch(p.PhysicalType)
-	if m == nil || p.LogicalType != "number" {
+	digits, scale, isDecimal := p.precision()
+	if !isDecimal {
 		return f, nil
 	}
-	digits, err := strconv.Atoi(m[1])
-	scale, scaleErr := strconv.Atoi(m[2])
-	if err != nil || scaleErr != nil || plan.DecimalOf(digits, scale) == "" {
+	if plan.DecimalOf(digits, scale) == "" {
 		return f, fmt.Errorf("physicalType %s: a decimal has at most %d digits", p.PhysicalType, plan.WideDigits)
 	}
 	return plan.Field{Type: plan.DecimalOf(digits, scale)}, nil

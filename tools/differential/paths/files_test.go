@@ -147,3 +147,24 @@ func TestNestedFloatsThatLookLikeIntegers(t *testing.T) {
 		e.expect(lang.NewestVersion(), fmt.Sprintf(`{"v":%q,"s":%[1]q}`, want), "", fileSource("in.jsonl"), query)
 	}
 }
+
+func TestContractLimitsDigits(t *testing.T) {
+	testenv.Needs(t, "DuckDB")
+	e := newEnv(t)
+	for _, tt := range []struct{ physicalType, largest, tooLarge string }{
+		{"decimal(5,2)", "999.99", "1000.00"},
+		{"NUMERIC(3, 3)", "-0.999", "-1.000"},
+		{"decimal(20,0)", "99999999999999999999", "100000000000000000000"},
+	} {
+		e.must(e.writeFile("in.csv", "id,v\n1,"+tt.largest+"\n2,"+tt.tooLarge+"\n3,\n"))
+		e.must(e.writeStandardContract(`logicalType: number, physicalType: "` + tt.physicalType + `"`))
+		blocks := []string{fileSource("in.csv") + ` @contract("v.yaml")`, sqlBlock("q", "SELECT v::text AS v FROM t")}
+		for _, v := range lang.Versions() {
+			if v.KeepsDeclaredTypes {
+				e.expect(v, `{"v":"`+tt.largest+`"} {"v":null}`, rejected, blocks...)
+			} else {
+				e.expect(v, `{"v":"`+tt.largest+`"} {"v":"`+tt.tooLarge+`"} {"v":null}`, "", blocks...)
+			}
+		}
+	}
+}

@@ -72,6 +72,7 @@ func sweepPaths(c column) []testCase {
 	add(csv, iceberg, direct, probesNamed("copy"))
 	add(postgres, iceberg, direct, probesNamed("copy"))
 	add(nil, nil, checkpointed, probesNamed("carry", "group", "max"))
+	add(nil, nil, underContract, probesNamed("copy", "max"))
 	for _, r := range batchRoutes {
 		add(nil, nil, r, probesNamed("carry", "sort", "group"))
 	}

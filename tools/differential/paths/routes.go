@@ -63,5 +63,5 @@ var (
 	// batchRoutes spill, shuffle, or cross the boundaries of slices.
 	batchRoutes = append(each(scripttest.Modes[1:], inMode), parallel)
 	// engineRoutes leave out the routes through user code, which take seconds.
-	engineRoutes = slices.Concat(batchRoutes, []*route{checkpointed, captured, asLargeTable()})
+	engineRoutes = slices.Concat(batchRoutes, []*route{checkpointed, captured, underContract, asLargeTable()})
 )
