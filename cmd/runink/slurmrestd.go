@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/slurm/restd"
 )
 
@@ -24,15 +23,7 @@ token's permissions. The context supplies only the cluster's addresses and CA, a
 			if (certFile == "") != (keyFile == "") {
 				return badUsage(c, "--cert and --key must be used together")
 			}
-			cfg, err := clientconfig.Load()
-			if err != nil {
-				return err
-			}
-			name, ctx, err := selectContext(c, cfg)
-			if err != nil {
-				return err
-			}
-			anonymous, err := dialAs(c, cfg, name, ctx, "", nil)
+			anonymous, err := dialAnonymously(c)
 			if err != nil {
 				return err
 			}

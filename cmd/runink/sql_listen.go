@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/pflag"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
 	"github.com/runink/runink/cmd/runink/sqlendpoint"
 	"github.com/runink/runink/internal/errs"
@@ -104,15 +103,7 @@ func serveSQL(c *cobra.Command, f *listenFlags) error {
 	if err := f.complete(c); err != nil {
 		return err
 	}
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return err
-	}
-	name, cluster, err := selectContext(c, cfg)
-	if err != nil {
-		return err
-	}
-	anonymous, err := dialAs(c, cfg, name, cluster, "", nil)
+	anonymous, err := dialAnonymously(c)
 	if err != nil {
 		return err
 	}
@@ -120,6 +111,9 @@ func serveSQL(c *cobra.Command, f *listenFlags) error {
 	server, err := sqlendpoint.Listen(c.Context(), f.Config, v1.NewQueryServiceClient(anonymous))
 	if err != nil {
 		return err
+	}
+	if !worker.HasSandbox() {
+		f.Log.Warn("queries run without a sandbox, because this kernel has no Landlock")
 	}
 	fmt.Fprintln(c.OutOrStdout(), "Serving tables to PostgreSQL clients at", server.Addr())
 	return server.Serve(c.Context())

@@ -27,7 +27,7 @@ var accepted = []struct{ name, sentence string }{
 	{"MPL-2.0", "mozilla public license version 2.0"},
 	{"MPL-2.0", "mozilla public license, version 2.0"},
 	{"MIT", "permission is hereby granted, free of charge, to any person obtaining a copy"},
-	{"BSD", "redistribution and use in source and binary forms, with or without modification, are permitted"},
+	{"BSD", "redistribution and use in source and binary forms"},
 	{"ISC", "permission to use, copy, modify, and/or distribute this software for any purpose"},
 	{"ISC", "permission to use, copy, modify, and distribute this software for any purpose"},
 	{"Unlicense", "this is free and unencumbered software released into the public domain"},

@@ -199,3 +199,14 @@ func TestDerivedPersonalDataStaysHidden(t *testing.T) {
 	s.run("forget", "ann@example.org", "--herd", herd)
 	expectRows(t, viewer, "SELECT id FROM nested", "2")
 }
+
+//test:covers cmd/runink/sqlendpoint cmd/runink/anonymous.go
+func TestSessionOutlivesTheClustersAddress(t *testing.T) {
+	s := newSite(t)
+	s.write("numbers", "SELECT 7 AS n")
+	conn := s.as("viewer").connect(t)
+	expectRows(t, conn, "SELECT n FROM numbers", "7")
+	check(t, s.Stop())
+	s.startCluster() // It listens on another port.
+	expectRows(t, conn, "SELECT n FROM numbers", "7")
+}

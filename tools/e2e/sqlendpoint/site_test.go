@@ -28,7 +28,7 @@ const herd = "dev"
 type site struct {
 	t *testing.T
 	*devcluster.Cluster
-	address, certificate, cacheDir string
+	address, certificate, cacheDir, stateDir string
 }
 
 func check(t *testing.T, err error) {
@@ -48,12 +48,11 @@ func inRepository(t *testing.T, elements ...string) string {
 func newSite(t *testing.T, flags ...string) *site {
 	t.Helper()
 	testenv.Needs(t, testenv.Root)
-	cluster, err := devcluster.Open(t.Context(), &measure.Bench{Root: inRepository(t), Dir: t.TempDir(), Log: io.Discard})
-	check(t, err)
-	t.Cleanup(func() { check(t, cluster.Stop()) })
 	certificate, key := servers.Certificate(t, t.TempDir(), "127.0.0.1")
-	s := &site{t: t, Cluster: cluster, certificate: certificate, cacheDir: t.TempDir()}
-	endpoint, err := cluster.StartSQLEndpoint(t.Context(), append(flags, "--cert", certificate, "--key", key, "--cache-dir", s.cacheDir)...)
+	s := &site{t: t, certificate: certificate, cacheDir: t.TempDir(), stateDir: t.TempDir()}
+	s.startCluster()
+	t.Cleanup(func() { check(t, s.Stop()) })
+	endpoint, err := s.StartSQLEndpoint(t.Context(), append(flags, "--cert", certificate, "--key", key, "--cache-dir", s.cacheDir)...)
 	check(t, err)
 	t.Cleanup(func() {
 		check(t, endpoint.Stop())
@@ -63,6 +62,13 @@ func newSite(t *testing.T, flags ...string) *site {
 	})
 	s.address = endpoint.Address
 	return s
+}
+
+func (s *site) startCluster() {
+	s.t.Helper()
+	cluster, err := devcluster.Open(s.t.Context(), &measure.Bench{Root: inRepository(s.t), Dir: s.stateDir, Log: io.Discard})
+	check(s.t, err)
+	s.Cluster = cluster
 }
 
 func (s *site) run(args ...string) string {

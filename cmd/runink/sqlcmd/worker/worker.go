@@ -43,7 +43,7 @@ func newQuery(request *Request, in *json.Decoder, out io.Writer) *query {
 	return q
 }
 
-// Serve runs the request on in, and limits the memory of this process. It returns an error only if it cannot report that error on out.
+// Serve runs the request on in, and confines this process. It returns an error only if it cannot report that error on out.
 func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	var request Request
 	decoder := json.NewDecoder(in)
@@ -51,7 +51,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 		return errs.WrapAs(errs.Invalid, "read the request of the SQL endpoint", err)
 	}
 	q := newQuery(&request, decoder, out)
-	err := errors.Join(limitMemory(q.Memory), os.Chdir(q.Dir))
+	err := errors.Join(limitMemory(q.Memory), os.Chdir(q.Dir), enterSandbox(q.Dir))
 	if err == nil {
 		err = q.execute(ctx)
 	}
