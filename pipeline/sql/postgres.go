@@ -46,6 +46,8 @@ func (b *binder) postgresCall(at offset, name string, args []*logical.Expr) *log
 		return scalarCall(at, "nullif", []*logical.Expr{scalarCall(at, name, args), logical.IntLiteral(0, at)})
 	case name == "timezone" && slices.Contains(abbreviations, strings.ToUpper(args[0].Literal)):
 		refuse(args[0].At, "name a place, such as 'Europe/Berlin'", "the time zone %s, which has no summer time in PostgreSQL,", args[0].Literal)
+	case name == "timezone" && n == 2 && args[1].Type == types.Date: // PostgreSQL prefers the timestamp with a zone.
+		return call(at, "$local", args[0], cast(at, args[1], types.TimestampTZ))
 	}
 	return nil
 }
