@@ -258,6 +258,9 @@ func (a *aggregateBinder) checkTypes() {
 		a.values[1] = ranked(a.values[1])
 		sortable(a.values[1])
 	case "string_agg":
+		if a.Postgres && a.values[0].Type == types.Binary {
+			refuse(a.at, "cast the values to text", "string_agg of binary values, which gives a binary value in PostgreSQL,")
+		}
 		if a.values[1].Op == logical.OpNull { // As in PostgreSQL. DuckDB gives null.
 			a.values[1] = textLiteral("", a.values[1].At)
 		}

@@ -128,6 +128,7 @@ func TestPostgresDialect(t *testing.T) {
 		"SELECT '1'::bigint + 2147483647":                                                                             "2147483648",
 		"SELECT (ARRAY[1, 2])[-1:2]::text || (ARRAY[1, 2])[1:-1]::text = '{1,2}{}'":                                   "true",
 		`SELECT '{"$ref": "a"}'::jsonb ->> '$ref'`:                                                                    "a",
+		"SELECT (DATE '2021-01-03' AT TIME ZONE 'Asia/Tokyo')::text":                                                  "2021-01-03 09:00:00",
 		"SELECT 7 / '2'": "3",
 		"SELECT 7 / 2":   "3",
 		"SELECT coalesce(x, 0) FROM (VALUES (1), (NULL)) v(x) ORDER BY x DESC LIMIT 1": "0",

@@ -1,6 +1,7 @@
 package matrix
 
 import (
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -303,8 +304,14 @@ func (f failure) isFloatStatistic() bool {
 func (f failure) isCancellation() bool {
 	const agreement = 1e-7
 	return f.verdict == wrongValue && matches(`\d{5}`, f.query) && same(f.got, f.want(), func(_ string, x, y *string) bool {
-		return x == y || x != nil && y != nil && sameNumber(*x, *y, agreement)
+		return x == y || x != nil && y != nil && (sameNumber(*x, *y, agreement) || isNearZero(*x) && isNearZero(*y))
 	})
+}
+
+// isNearZero reports whether a number may be the rounding error that remains in place of 0.
+func isNearZero(text string) bool {
+	x, err := strconv.ParseFloat(text, 64)
+	return err == nil && math.Abs(x) <= 1e-12
 }
 
 func (f failure) isLenient() bool {

@@ -127,7 +127,7 @@ var shortBooleans = strings.NewReplacer("true", "t", "false", "f", " ", "", "[",
 
 // notation matches what differs between the texts of alike values: the punctuation of nested values, the names and
 // nulls that PostgreSQL omits in a struct, and the time and zone that a date lacks.
-var notation = regexp.MustCompile(`['"]\w+['"]:|\b(NULL|null|BC)\b| 00:00:00|\+00\b|[][{}(),'"\\]`)
+var notation = regexp.MustCompile(`['"]\w+\\*['"]:|\b(NULL|null|BC)\b| 00:00:00|\+00\b|[][{}(),'"\\]`)
 
 func tokens(text string) []string {
 	return strings.Fields(notation.ReplaceAllString(strings.ReplaceAll(text, "-nan", "nan"), " "))
