@@ -1,5 +1,7 @@
 package vector
 
+import "slices"
+
 // Deferred refers to column values that have not been loaded yet and are still in a page of a file. They are indexed
 // by record rather than by row, so a step that selects rows can pass the column on unchanged. Only the values of the
 // selected rows are ever copied.
@@ -20,8 +22,11 @@ type Deferred struct {
 	Nested *Nested
 	Slots  []int32
 
-	// Pending is the only field that is set while the page has not been read. It fills the vector; see Vector.Fetch.
+	// Pending is set while the page has not been read, and the fields above are not. It fills the vector; see Vector.Fetch.
 	Pending func()
+	// Select, if set, decodes only some ascending records of a pending column into dst. That pays off for up to MaxSelected.
+	Select      func(dst *Vector, records []int32)
+	MaxSelected int
 
 	indexBuffer []int32
 }
@@ -42,6 +47,23 @@ func (v *Vector) Fetch() *Deferred {
 		v.Defer(v.Kind, Deferred{Words: v.N, Hi: v.Hi, Null: v.Null}, v.Data)
 	}
 	return v.Deferred
+}
+
+// Selects reports whether so few records of the column are loaded without fetching all of them.
+func (v *Vector) Selects(records int) bool {
+	return v.Deferred != nil && v.Deferred.Select != nil && records <= v.Deferred.MaxSelected
+}
+
+// Dictionary returns the deferred form of a column if it has Codes, or else nil. It also returns nil if the given number
+// of records is cheaper to load than the codes of all.
+func (v *Vector) Dictionary(records int) *Deferred {
+	if v.Selects(records) {
+		return nil
+	}
+	if d := v.Fetch(); d != nil && d.Codes != nil {
+		return d
+	}
+	return nil
 }
 
 // IndexBuffer returns memory for the Codes or Slots of the next call to Defer.
@@ -85,6 +107,10 @@ func (v *Vector) Entries(src *Vector) { v.gatherDeferred(src, nil, nil) }
 // Load sets the vector to the values of the given records in the deferred column src, or of all records if records
 // is nil.
 func (v *Vector) Load(src *Vector, records []int32) {
+	if len(records) > 0 && src.Selects(len(records)) && slices.IsSorted(records) {
+		src.Deferred.Select(v, records)
+		return
+	}
 	switch d := src.Fetch(); {
 	case d.Nested != nil && records == nil:
 		d.Nested.LoadJSON(v, d.Slots)

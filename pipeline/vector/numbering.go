@@ -1,6 +1,9 @@
 package vector
 
-import "math/bits"
+import (
+	"math"
+	"math/bits"
+)
 
 // Numbering is a KeyTable for the batches of a single worker. It avoids most hashing when every key column has few
 // distinct values, that is, entries of a small dictionary or integers in a narrow range. The values of a key are
@@ -92,8 +95,8 @@ func (t *Numbering) computeIndexes(columns []int, limit int) bool {
 	for k, c := range columns {
 		a, v := &t.axes[k], b.Cols[c]
 		oldExtent, ok := [2]int64{int64(a.size), a.low}, false
-		switch d := v.Fetch(); {
-		case d != nil && d.Codes != nil && (a.size == 0 || a.dictionary != nil):
+		switch {
+		case a.dictionary != nil && v.Dictionary(math.MaxInt) != nil, a.size == 0 && v.Dictionary(b.Len) != nil:
 			ok = a.fitDictionary(v, &t.probe, limit)
 		case a.dictionary != nil || v.Kind == Text || v.Kind == Float || len(b.Load(b, columns[k:k+1]).Cols[c].Hi) > 0:
 			return false // direct lookup may still work for the next batch

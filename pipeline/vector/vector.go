@@ -173,6 +173,20 @@ func (v *Vector) High(i int) int64 {
 // IsNull reports whether row i is null.
 func (v *Vector) IsNull(i int) bool { return len(v.Null) > 0 && v.Null[i] }
 
+// NonNull returns those of the given rows that are not null. It reuses dst, which may be the memory of rows.
+func (v *Vector) NonNull(dst, rows []int32) []int32 {
+	if len(v.Null) == 0 {
+		return rows
+	}
+	dst = Sized(dst, len(rows))
+	n := 0
+	for _, row := range rows {
+		dst[n] = row
+		n += Bit(!v.Null[row])
+	}
+	return dst[:n]
+}
+
 // SetHigh sets the high word of row i.
 func (v *Vector) SetHigh(i int, hi int64) {
 	if len(v.Hi) == 0 {

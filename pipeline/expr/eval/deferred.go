@@ -21,7 +21,7 @@ func Column(column int) Value {
 			return s.loaded.Cols[column]
 		case len(rows) == 0:
 			selected.Reset(v.Kind, 0)
-		case len(rows) > s.batch.Len/4 || s.batch.Index == nil && v.Fetch().Codes == nil && v.Kind != vector.Text:
+		case len(rows) > s.batch.Len/4 || s.batch.Index == nil && v.Kind != vector.Text && !v.Selects(len(rows)) && v.Fetch().Codes == nil:
 			return s.batch.Loaded(column, s.loaded.Own(column))
 		case s.batch.Index == nil:
 			selected.Load(v, rows)
@@ -68,8 +68,8 @@ func testByDictionary(column int, t Test) Test {
 			return rows
 		}
 		v := s.batch.Cols[column]
-		d := v.Fetch()
-		if d == nil || d.Codes == nil || d.Len() > maxDictionaryEntries {
+		d := v.Dictionary(len(rows))
+		if d == nil || d.Len() > maxDictionaryEntries {
 			return t(s, rows)
 		}
 		if d.Dictionary != dictionary {

@@ -38,7 +38,7 @@ func (d *Dictionary) load(c *Column, v *Values) *vector.Vector {
 // whether it did.
 func (w *filler) tryDefer(pages []*Page, rows int) bool {
 	first, hasNulls := pages[0], false
-	v, from := first.Values, w.base-first.From
+	v, from := first.Values, first.FirstValue+w.base-first.From
 	for _, pg := range pages {
 		if pg.Values != v || !w.isPlain(pg) || pg != first && pg.Index == nil {
 			return false

@@ -14,7 +14,6 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
-	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
@@ -25,36 +24,25 @@ type Page struct {
 	Values   *Values
 	// Index holds the index in Values for each non-null row. It is nil if the values are in row order.
 	Index []int32
+	// FirstValue is the number of Values that belong to earlier rows. It is 0 if there is an Index.
+	FirstValue int
 	// Present has one byte per row, which is 1 if the row is not null. It is nil if no row is null.
 	Present []byte
 	// Dictionary is shared by all pages that have an Index into the same Values. It may be nil.
 	Dictionary *Dictionary
 	// Tree takes the place of Values and Present for nested values that need no checks or conversion.
 	Tree *vector.Nested
-
-	ranks []int32 // see SetPresent
 }
 
-// rankRows is the distance between the rows for which a page records the number of earlier values.
-const rankRows = 4096
-
-// SetPresent sets Present, and indexes it so that the values of a large page are found quickly.
-func (p *Page) SetPresent(present []byte) {
-	p.Present, p.ranks = present, append(p.ranks[:0], 0)
-	for block := range slices.Chunk(present, rankRows) {
-		p.ranks = append(p.ranks, p.ranks[len(p.ranks)-1]+int32(bytes.Count(block, []byte{1})))
-	}
-}
-
-// valuesBefore returns the number of non-null values in the page's first rows.
+// valuesBefore returns the position of the first value that is not in the page's first rows.
 func (p *Page) valuesBefore(rows int) int {
 	switch {
 	case p.Present == nil:
-		return rows
-	case p.ranks == nil:
-		return bytes.Count(p.Present[:rows], []byte{1})
+		return p.FirstValue + rows
+	case rows == len(p.Present) && p.Index != nil:
+		return len(p.Index)
 	}
-	return int(p.ranks[rows/rankRows]) + bytes.Count(p.Present[rows-rows%rankRows:rows], []byte{1})
+	return p.FirstValue + bytes.Count(p.Present[:rows], []byte{1})
 }
 
 // slots appends the index in Values for each of the page's rows in [from, to), or -1 for a null.
@@ -65,7 +53,7 @@ func (p *Page) slots(dst []int32, from, to int) []int32 {
 			return append(dst, p.Index[from:to]...)
 		}
 		for i := from; i < to; i++ {
-			dst = append(dst, int32(i))
+			dst = append(dst, int32(p.FirstValue+i))
 		}
 		return dst
 	}
@@ -95,9 +83,13 @@ type Rows struct {
 	// Fetch, if set, returns the pages of a column that is in the file and whose element of Pages is nil. It is called
 	// when a step first needs the column.
 	Fetch func(column int) ([]*Page, error)
+	// Select is like Fetch for some ascending rows, which are counted from base. It passes them to use in order, as
+	// pages that start at row 0. It may be nil.
+	Select func(column, base int, rows []int32, use func(*Page) error) error
 
-	slots   []int32 // scratch space for the current column
-	rejects map[int]sdk.Reject
+	slots            []int32 // scratch space for the current column
+	rejects          map[int]sdk.Reject
+	selected, loaded vector.Vector // scratch space for Select
 
 	text    []byte
 	cursors []valueCursor // by column
@@ -111,14 +103,9 @@ func (p *Rows) Fill(b *vector.Batch, from, to int) ([]sdk.Reject, error) {
 		switch {
 		case c.Unused:
 		case p.Fetch != nil && c.inFile && p.Pages[i] == nil:
-			out := b.Own(i)
-			out.Defer(c.vectorType.Kind, vector.Deferred{Pending: func() {
-				if err := p.fillLate(out, i, from, to); err != nil {
-					panic(&vector.FetchError{Err: err})
-				}
-			}}, nil)
+			p.deferColumn(b.Own(i), i, from, to)
 		default:
-			if err := p.fillColumn(b.Own(i), c, p.Pages[i], from, to); err != nil {
+			if err := p.fillColumn(b.Own(i), c, p.Pages[i], p.From+from, to-from); err != nil {
 				return nil, err
 			}
 		}
@@ -133,27 +120,16 @@ func (p *Rows) sortedRejects() []sdk.Reject {
 	return slices.SortedFunc(maps.Values(p.rejects), func(a, b sdk.Reject) int { return cmp.Compare(a.Origin.Offset, b.Origin.Offset) })
 }
 
-func (p *Rows) fillColumn(out *vector.Vector, c *Column, pages []*Page, from, to int) (err error) {
+// fillColumn reads rows from base on, which is counted in the same way as Page.From.
+func (p *Rows) fillColumn(out *vector.Vector, c *Column, pages []*Page, base, rows int) (err error) {
 	defer func() {
 		if x := recover(); x != nil { // a row refers to a value that its page does not contain
 			err = CorruptFileError("read the file", fmt.Sprintf("column %q", c.Name), fmt.Errorf("%v", x))
 		}
 	}()
-	w := filler{column: c, part: p, out: out, base: p.From + from}
-	w.fill(pages, to-from)
+	w := filler{column: c, part: p, out: out, base: base}
+	w.fill(pages, rows)
 	return nil
-}
-
-func (p *Rows) fillLate(out *vector.Vector, column, from, to int) error {
-	pages, err := p.Fetch(column)
-	if err != nil {
-		return err
-	}
-	clear(p.rejects)
-	if err = p.fillColumn(out, p.Columns[column], pages, from, to); err == nil && len(p.rejects) > 0 {
-		return &format.LateReject{Reject: p.sortedRejects()[0]}
-	}
-	return err
 }
 
 // CorruptFileError returns the error for a file whose contents do not match its metadata.
@@ -235,7 +211,7 @@ func (c *Column) appendText(dst []byte, pages []*Page, row int, cursor *valueCur
 		cursor.rows, cursor.values = slot, cursor.values+bytes.Count(pg.Present[cursor.rows:slot], []byte{1})
 		slot = cursor.values
 	}
-	if pg.Index != nil {
+	if slot += pg.FirstValue; pg.Index != nil {
 		slot = int(pg.Index[slot])
 	}
 	b, err := c.Kind.AppendText(dst, pg.Values, int32(slot))

@@ -3,7 +3,8 @@
 //
 // A file is read in parts of up to a few thousand rows, which workers decode concurrently. Each page of a column is
 // decompressed once, by the first worker that needs it, and is released after the last part with rows in that page
-// has been read. Memory use therefore depends on the pages in use and not on the size of the row group.
+// has been read. Memory use therefore depends on the pages in use and not on the size of the row group. Each part
+// then decodes its own rows of the page, or only those that the steps have kept (excerpt.go).
 //
 // Only the columns and members that steps use are read, and a page is skipped if no step asks for its values.
 // nested.go turns the leaves of a nested column into a vector.Nested. types.go maps Parquet types to pipeline

@@ -59,7 +59,7 @@ func (s *sparkMetadata) rebase(c *parquet.Column, k *kind) (err error) {
 	_, january := time.Date(2025, time.January, 1, 0, 0, 0, 0, zone).Zone()
 	_, july := time.Date(2025, time.July, 1, 0, 0, 0, 0, zone).Zone()
 	load, units, standardOffset := k.load, max(k.UnitsPerSecond, 1), int64(min(january, july))
-	k.load = func(v encoding.Values, count int) columns.Values {
+	k.replaceLoad(func(v encoding.Values, count int) columns.Values {
 		const year1900 = -2208988800
 		out := load(v, count)
 		out.N = slices.Clone(out.N) // It may refer to the file's bytes.
@@ -69,7 +69,7 @@ func (s *sparkMetadata) rebase(c *parquet.Column, k *kind) (err error) {
 			}
 		}
 		return out
-	}
+	})
 	return nil
 }
 

@@ -24,7 +24,8 @@ type cursor struct {
 	chunk                    // decodes the pages
 	maxRepLevel, maxDefLevel int
 
-	page      page    // the values of the current page
+	page      *page   // nil between pages
+	values    excerpt // all values of page
 	levels    *[]byte // buffer that backs unread
 	unread    levels  // the remaining entries of the current page
 	nextValue int
@@ -179,7 +180,7 @@ func (l *cursor) take(dst *columns.Leaf, rows int) error {
 		reps := min(n, len(l.unread.rep))
 		values := bytes.Count(l.unread.def[:n], []byte{byte(l.maxDefLevel)})
 		if !l.kind.absent {
-			dst.Append(&l.page.Page, l.nextValue, l.nextValue+values)
+			dst.Append(&l.values.Page, l.nextValue, l.nextValue+values)
 		}
 		l.taken = levels{append(l.taken.rep, l.unread.rep[:reps]...), append(l.taken.def, l.unread.def[:n]...)}
 		l.unread, l.nextValue, rows = levels{l.unread.rep[reps:], l.unread.def[n:]}, l.nextValue+values, rows-started
@@ -217,11 +218,13 @@ func (l levels) entriesOf(rows int) (entries, started int) {
 }
 
 func (l *cursor) freePage() {
-	l.free(&l.page)
+	if l.page != nil {
+		l.free(l.page)
+	}
 	if l.levels != nil {
 		l.pages.put(l.levels)
 	}
-	l.page, l.levels, l.unread, l.nextValue = page{}, nil, levels{}, 0
+	l.page, l.levels, l.unread, l.nextValue = nil, nil, levels{}, 0
 }
 
 // load reads the next page.
@@ -253,7 +256,12 @@ func (l *cursor) load() error {
 		l.pages.put(raw.buf)
 		return nil
 	}
-	return l.decodeValues(&l.page, raw, bytes.Count(l.unread.def, []byte{byte(l.maxDefLevel)}))
+	count := bytes.Count(l.unread.def, []byte{byte(l.maxDefLevel)})
+	l.page = idlePages.Get().(*page)
+	if err := l.readValues(l.page, raw, count); err != nil {
+		return err
+	}
+	return l.values.setRange(l.page, 0, count)
 }
 
 // decodeLevels fills dst.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
+	"github.com/parquet-go/bitpack"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	pqformat "github.com/parquet-go/parquet-go/format"
@@ -38,10 +39,7 @@ var sharedZstd = sync.OnceValues(func() (*zstd.Decoder, error) {
 
 // Buffers are pooled across all files, because getting fresh memory from the kernel takes longer than decompressing
 // a page.
-var (
-	buffers      [4 * 64]sync.Pool // of *[]byte, by size class
-	indexBuffers sync.Pool         // of *[]int32, for dictionary indexes
-)
+var buffers [4 * 64]sync.Pool // of *[]byte, by size class
 
 // sizeClass returns the pool index for a size, and the capacity of that pool's buffers. There are four classes per
 // power of two.
@@ -52,7 +50,7 @@ func sizeClass(size int) (class, capacity int) {
 }
 
 func (*storage) get(size int) *[]byte {
-	class, capacity := sizeClass(size)
+	class, capacity := sizeClass(size + bitpack.PaddingInt32) // see codeRuns
 	b, _ := buffers[class].Get().(*[]byte)
 	if b == nil {
 		return new(make([]byte, size, capacity))

@@ -1,7 +1,6 @@
 package parquet
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,16 +13,26 @@ import (
 	"github.com/runink/runink/pipeline/vector"
 )
 
-// page is a decoded page whose memory is returned to a pool after use.
+// page is a decompressed page whose memory is returned to a pool after use. Its rows are decoded as excerpts.
 type page struct {
-	columns.Page
-	buf    *[]byte // buffer that backs the values, or nil if they belong to the dictionary
-	levels *[]byte // buffer that backs Present
-	tree   *columns.Tree
-	refs   int // number of parts that have yet to finish reading the page
+	columns.Page // without Index; only assembled nested values have Present
+	presence     presence
+
+	// The values are dictionary indexes, or 4-byte values, or else in Values.
+	isCoded bool
+	codes   codeRuns
+	dictLen int
+	widen   widener
+	narrow  []int32
+
+	buf  *[]byte // buffer that backs the values
+	tree *columns.Tree
+	refs int // number of parts that have yet to finish reading the page
 }
 
-// chunk is one column of a row group. Its pages are decoded in order, each by the first worker that needs it.
+var idlePages = sync.Pool{New: func() any { return &page{} }}
+
+// chunk is one column of a row group. Its pages are decompressed in order, each by the first worker that needs it.
 type chunk struct {
 	name     string
 	kind     *kind
@@ -37,8 +46,8 @@ type chunk struct {
 	mu       sync.Mutex
 	pages    *pageReader
 	err      error           // why no more pages can be read
-	held     []*page         // decoded pages that are still needed, in row order
-	rowsRead int             // number of rows decoded so far
+	held     []*page         // pages that are still needed, in row order
+	rowsRead int             // number of rows read so far
 	dict     *columns.Values // the decoded dictionary page
 	entries  *columns.Dictionary
 	released []bool  // by part; it ends with the last part that has been released
@@ -47,7 +56,7 @@ type chunk struct {
 }
 
 // acquire returns the pages that contain the rows [from, to). They stay valid until release.
-func (c *chunk) acquire(from, to int) (list []*columns.Page, err error) {
+func (c *chunk) acquire(from, to int) (list []*page, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer func() {
@@ -66,7 +75,7 @@ func (c *chunk) acquire(from, to int) (list []*columns.Page, err error) {
 	}
 	for _, p := range c.held {
 		if p.From < to && p.To > from {
-			list = append(list, &p.Page)
+			list = append(list, p)
 		}
 	}
 	return list, nil
@@ -93,19 +102,17 @@ func (c *chunk) next() error {
 	if raw.rows < 0 {
 		return c.setDictionary(raw)
 	}
-	p := &page{Page: columns.Page{From: c.rowsRead, To: c.rowsRead + raw.rows}}
-	count := raw.rows
-	if c.optional && len(raw.defLevels) > 0 && !allPresent(raw.defLevels, raw.rows) {
-		p.levels = c.pages.get(raw.rows)
-		present, err := decodeLevels(*p.levels, raw.defLevels, 1)
-		if err != nil {
-			return fmt.Errorf("definition levels: %w", err)
-		}
-		if count = bytes.Count(present, []byte{1}); count < raw.rows {
-			p.SetPresent(present)
-		}
+	p := idlePages.Get().(*page)
+	p.From, p.To = c.rowsRead, c.rowsRead+raw.rows
+	var levels []byte
+	if c.optional {
+		levels = raw.defLevels
 	}
-	if err := c.decodeValues(p, raw, count); err != nil {
+	count, err := p.presence.decode(levels, raw.rows)
+	if err != nil {
+		return fmt.Errorf("definition levels: %w", err)
+	}
+	if err := c.readValues(p, raw, count); err != nil {
 		return err
 	}
 	c.hold(p)
@@ -138,17 +145,19 @@ func (c *chunk) hold(p *page) {
 // plainDictionary is PLAIN_DICTIONARY, the name that version 1 files use for dictionary encoding.
 const plainDictionary = pqformat.Encoding(2)
 
-// decodeValues decodes the non-null values of a page.
-func (c *chunk) decodeValues(p *page, raw *rawPage, count int) (err error) {
+// readValues decodes the non-null values of a page, unless an excerpt can decode its own.
+func (c *chunk) readValues(p *page, raw *rawPage, count int) (err error) {
 	valueEncoding := raw.head.DataPageHeader.V.Encoding
 	if raw.head.Type == pqformat.DataPageV2 {
 		valueEncoding = raw.head.DataPageHeaderV2.V.Encoding
 	}
 	switch {
 	case valueEncoding == pqformat.RLEDictionary || valueEncoding == plainDictionary:
-		p.Values, p.Dictionary = c.dict, c.entries
-		p.Index, err = c.indexes(raw.data, count)
-		c.pages.put(raw.buf)
+		p.buf = raw.buf
+		err = c.readCodes(p, raw.data, count)
+	case valueEncoding == pqformat.Plain && c.kind.widen != nil && 4*count <= len(raw.data):
+		p.buf = raw.buf
+		p.widen, p.narrow = c.kind.widen, vector.Cast[int32](raw.data)
 	case valueEncoding == pqformat.RLE && c.typ.Kind() == parquet.Boolean:
 		p.Values, err = decodeBools(raw.data, count)
 		c.pages.put(raw.buf)
@@ -197,39 +206,19 @@ func (c *chunk) decode(raw *rawPage, valueEncoding pqformat.Encoding, count int)
 	return &v, buf, nil
 }
 
-// indexes decodes the dictionary indexes of a page.
-func (c *chunk) indexes(data []byte, count int) ([]int32, error) {
+func (c *chunk) readCodes(p *page, data []byte, count int) error {
+	p.Values, p.Dictionary = c.dict, c.entries
+	p.isCoded, p.dictLen = true, c.dictLen
 	if count == 0 {
-		return []int32{}, nil
+		return p.codes.parse(nil, 0, 0)
 	}
 	if len(data) == 0 || c.dict == nil {
-		return nil, errors.New("missing dictionary")
+		return errors.New("missing dictionary")
 	}
-	buf, _ := indexBuffers.Get().(*[]int32)
-	if buf == nil || cap(*buf) < count {
-		buf = new(make([]int32, 0, count))
+	if err := p.codes.parse(data[1:], int(data[0]), count); err != nil {
+		return fmt.Errorf("dictionary indexes: %w", err)
 	}
-	index, err := decodeRuns((*buf)[:0], data[1:], int(data[0]), count)
-	if err != nil {
-		return nil, fmt.Errorf("dictionary indexes: %w", err)
-	}
-	if !allInRange(index, c.dictLen) {
-		return nil, fmt.Errorf("index out of range for a dictionary of %d values", c.dictLen)
-	}
-	return index, nil
-}
-
-// allInRange reports whether all indexes are in [0, n). It checks two indexes per 64-bit word, by adding an offset
-// that sets the top bit of any index that is too large.
-func allInRange(index []int32, n int) bool {
-	const topBits = 1<<63 | 1<<31
-	offset, found := uint64(1<<31-n)*(1<<32+1), uint64(0)
-	blocks := vector.Cast[[4]uint64](index)
-	for i := range blocks {
-		b := &blocks[i]
-		found |= b[0] | b[1] | b[2] | b[3] | (b[0] + offset) | (b[1] + offset) | (b[2] + offset) | (b[3] + offset)
-	}
-	return found&topBits == 0 && !slices.ContainsFunc(index[8*len(blocks):], func(i int32) bool { return i < 0 || int(i) >= n })
+	return nil
 }
 
 // decodeBools decodes run-length encoded booleans, which are preceded by a 4-byte length.
@@ -251,10 +240,11 @@ func (c *chunk) release(from, to int) {
 	c.released = vector.Grown(c.released, max(len(c.released), part+1))
 	c.released[part] = true
 	c.held = slices.DeleteFunc(c.held, func(p *page) bool {
-		if p.refs -= vector.Bit(p.From < to && p.To > from); p.refs == 0 {
-			c.free(p)
+		if p.refs -= vector.Bit(p.From < to && p.To > from); p.refs > 0 {
+			return false
 		}
-		return p.refs == 0
+		c.free(p)
+		return true
 	})
 	if len(c.held) == 0 && c.rowsRead >= c.rows {
 		if c.dictBuf != nil {
@@ -266,13 +256,8 @@ func (c *chunk) release(from, to int) {
 
 // free makes the memory of a page available for reuse.
 func (c *chunk) free(p *page) {
-	for _, buf := range []*[]byte{p.buf, p.levels} {
-		if buf != nil {
-			c.pages.put(buf)
-		}
-	}
-	if index := p.Index; len(index) > 0 {
-		indexBuffers.Put(&index) // pool the address of a copy, because &p.Index would keep the whole page alive
+	if p.buf != nil {
+		c.pages.put(p.buf)
 	}
 	if p.tree != nil {
 		select {
@@ -280,4 +265,6 @@ func (c *chunk) free(p *page) {
 		default:
 		}
 	}
+	*p = page{presence: presence{p.presence.words[:0], p.presence.ranks}, codes: codeRuns{runs: p.codes.runs}}
+	idlePages.Put(p)
 }

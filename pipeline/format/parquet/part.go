@@ -1,6 +1,10 @@
 package parquet
 
-import "github.com/runink/runink/pipeline/format/columns"
+import (
+	"slices"
+
+	"github.com/runink/runink/pipeline/format/columns"
+)
 
 // part is the rows [from, to) of a row group.
 type part struct {
@@ -9,6 +13,9 @@ type part struct {
 	from, to int
 	firstRow int64 // number of the part's first row in the file
 	freed    bool
+
+	fetched  [][]*columns.Page // by column
+	excerpts []*excerpt
 }
 
 func (p *part) columns() *columns.Part {
@@ -18,7 +25,8 @@ func (p *part) columns() *columns.Part {
 // load acquires the pages of the columns that are not read late. Each part starts with a different column, so that
 // workers do not all wait for the same page at the same time.
 func (p *part) load() (*columns.Rows, error) {
-	rows := &columns.Rows{Columns: p.r.fields, FirstRow: p.firstRow, From: p.from, Pages: make([][]*columns.Page, len(p.g.chunks)), Fetch: p.fetch}
+	rows := &columns.Rows{Columns: p.r.fields, FirstRow: p.firstRow, From: p.from, Pages: make([][]*columns.Page, len(p.g.chunks)), Fetch: p.fetch, Select: p.selectRows}
+	p.fetched = make([][]*columns.Page, len(p.g.chunks))
 	for i, c := range p.r.columns {
 		if c.kind.constant != nil && !c.Unused {
 			rows.Pages[i] = []*columns.Page{c.kind.constant.Page(p.from, p.to)}
@@ -36,8 +44,55 @@ func (p *part) load() (*columns.Rows, error) {
 	return rows, nil
 }
 
-func (p *part) fetch(column int) ([]*columns.Page, error) {
-	return p.g.chunks[column].acquire(p.from, p.to)
+// fetch decodes all rows of a column.
+func (p *part) fetch(column int) (decoded []*columns.Page, _ error) {
+	if p.fetched[column] != nil {
+		return p.fetched[column], nil
+	}
+	c := p.g.chunks[column]
+	pages, err := c.acquire(p.from, p.to)
+	if err != nil {
+		return nil, err
+	}
+	for _, whole := range pages {
+		if c.nested != nil {
+			decoded = append(decoded, &whole.Page)
+			continue
+		}
+		e := idleExcerpts.Get().(*excerpt)
+		p.excerpts = append(p.excerpts, e)
+		if err := e.setRange(whole, max(p.from, whole.From), min(p.to, whole.To)); err != nil {
+			return nil, corruptError(c.describe(), err)
+		}
+		decoded = append(decoded, &e.Page)
+	}
+	p.fetched[column] = decoded
+	return decoded, nil
+}
+
+// selectRows implements columns.Rows.Select.
+func (p *part) selectRows(column, base int, rows []int32, use func(*columns.Page) error) error {
+	c := p.g.chunks[column]
+	pages, err := c.acquire(base+int(rows[0]), base+int(rows[len(rows)-1])+1)
+	if err != nil {
+		return err
+	}
+	e := idleExcerpts.Get().(*excerpt)
+	defer e.release()
+	for _, whole := range pages {
+		n, _ := slices.BinarySearch(rows, int32(whole.To-base))
+		if n == 0 {
+			continue
+		}
+		if err := e.setRows(whole, rows[:n], base-whole.From); err != nil {
+			return corruptError(c.describe(), err)
+		}
+		if err := use(&e.Page); err != nil {
+			return err
+		}
+		rows = rows[n:]
+	}
+	return nil
 }
 
 func (p *part) free() {
@@ -45,6 +100,9 @@ func (p *part) free() {
 		return
 	}
 	p.freed = true
+	for _, e := range p.excerpts {
+		e.release()
+	}
 	for _, k := range p.r.used {
 		p.g.chunks[k].release(p.from, p.to)
 	}

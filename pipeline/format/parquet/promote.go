@@ -29,16 +29,16 @@ func promotedKind(c *parquet.Column, f *connector.Field) (kind, error) {
 	switch {
 	case f.Type == "string" && isByteArray && from.Width() == 0:
 	case want.IsBytes() && isByteArray:
-		k.load = loadHex
+		k.replaceLoad(loadHex)
 	case want.IsBytes() && k.IsBytes():
 	case want.Stored == plan.UUID && (k.Stored == plan.UUID || k.Stored == plan.FixedBytes(16)):
-		k.load = formatFixed(16, columns.AppendUUID)
+		k.replaceLoad(formatFixed(16, columns.AppendUUID))
 	case from.Family == "time" && to.Family == "time" && (want.Layout == "" || k.Layout != ""):
 		want.UnitsPerSecond = k.UnitsPerSecond
 	case from.Family == "int" && from.Bits <= 32 && f.Type == "double":
-		k.load = asFloats(k.load)
+		k.replaceLoad(asFloats(k.load))
 	case to.Family == "decimal" && (from.Family == "int" || from.Family == "decimal" && from.Scale < to.Scale):
-		k.load = rescaled(k.load, to.Scale-from.Scale, to)
+		k.replaceLoad(rescaled(k.load, to.Scale-from.Scale, to))
 	case from.Family == "uint" && to.Family == "int", from.Family == to.Family && (from.Bits > to.Bits || from.Wide && !to.Wide):
 		return k, nil // Column.Bind checks that each value fits.
 	case from.Family != to.Family || from.Scale != to.Scale || to.Family == "string" || to.Family == "time":

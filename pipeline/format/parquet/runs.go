@@ -5,70 +5,89 @@ import (
 	"errors"
 	"io"
 	"slices"
-
-	"github.com/parquet-go/bitpack"
 )
+
+// This file reads the RLE/bit-packing hybrid encoding, which Parquet uses for dictionary indexes, levels and booleans.
+// parquet-go's decoder allocates memory for whatever length a run declares, even a corrupt one.
+//
+// https://github.com/apache/parquet-format/blob/master/Encodings.md#run-length-encoding--bit-packing-hybrid-rle--3
 
 var errWidth = errors.New("bit width exceeds 32")
 
-// decodeRuns decodes count values in the RLE/bit-packing hybrid encoding and appends them to dst. Parquet uses this
-// encoding for dictionary indexes, levels and booleans. parquet-go's decoder allocates memory for whatever length a
-// run declares, whereas this decoder stops after count values even if a run is corrupt.
-//
-// https://github.com/apache/parquet-format/blob/master/Encodings.md#run-length-encoding--bit-packing-hybrid-rle--3
-func decodeRuns[T byte | int32](dst []T, src []byte, width, count int) ([]T, error) {
-	if width > 32 {
-		return dst, errWidth
+// runReader splits an encoded sequence into runs.
+type runReader struct {
+	data      []byte
+	offset    int
+	width     int
+	remaining int // the number of values that are still expected
+}
+
+// run is a sequence of values that are either equal or bit-packed.
+type run struct {
+	count    int
+	isPacked bool
+	offset   int    // of the packed values
+	value    uint32 // unless they are packed
+}
+
+// next returns the next run, without the values beyond the expected ones. Some must remain.
+func (r *runReader) next() (run, error) {
+	if r.width == 0 { // All values are zero, and some writers omit the run.
+		return r.take(run{}, uint64(r.remaining)), nil
 	}
-	end := len(dst) + count
-	if width == 0 { // all values are zero; some writers omit the run
-		return append(dst, make([]T, count)...), nil
+	head, n := binary.Uvarint(r.data[r.offset:])
+	if n <= 0 {
+		return run{}, io.ErrUnexpectedEOF
 	}
-	mask := uint64(1)<<width - 1
+	start, length := r.offset+n, min(head>>1, maxRows)
+	available := len(r.data) - start
+	if head&1 == 0 {
+		size := (r.width + 7) / 8
+		if available < size {
+			return run{}, io.ErrUnexpectedEOF
+		}
+		r.offset = start + size
+		return r.take(run{value: uint32(readWord(r.data[start:]) & (1<<r.width - 1))}, length), nil
+	}
+	size, count := int(length)*r.width, 8*length
+	if size > available {
+		size, count = available, uint64(available*8/r.width)
+	}
+	if count == 0 && length > 0 {
+		return run{}, io.ErrUnexpectedEOF
+	}
+	r.offset = start + size
+	return r.take(run{isPacked: true, offset: start}, count), nil
+}
+
+func (r *runReader) take(x run, count uint64) run {
+	x.count = int(min(count, uint64(r.remaining)))
+	r.remaining -= x.count
+	return x
+}
+
+// packedValue returns value i of a bit-packed sequence.
+func packedValue(packed []byte, width, i int) uint32 {
+	bit := i * width
+	return uint32(readWord(packed[bit>>3:]) >> (bit & 7) & (1<<(width&63) - 1))
+}
+
+// decodeRuns appends count values of at most 8 bits to dst.
+func decodeRuns(dst, src []byte, width, count int) ([]byte, error) {
 	dst = slices.Grow(dst, count)
-	for len(dst) < end {
-		head, n := binary.Uvarint(src)
-		if n <= 0 {
-			return dst, io.ErrUnexpectedEOF
+	for r := (runReader{data: src, width: width, remaining: count}); r.remaining > 0; {
+		x, err := r.next()
+		if err != nil {
+			return dst, err
 		}
-		src = src[n:]
-		remaining := uint64(end - len(dst))
-		if head&1 == 0 {
-			size := (width + 7) / 8
-			if len(src) < size {
-				return dst, io.ErrUnexpectedEOF
-			}
-			v := T(readWord(src[:size]) & mask)
-			src = src[size:]
-			pos := len(dst)
-			dst = dst[:pos+int(min(head>>1, remaining))]
-			repeat(dst[pos:], v)
+		out := dst[len(dst) : len(dst)+x.count]
+		dst = dst[:len(dst)+x.count]
+		if !x.isPacked {
+			repeat(out, byte(x.value))
 			continue
 		}
-		packed := src[:min(head>>1*uint64(width), uint64(len(src)))]
-		src = src[len(packed):]
-		n = int(min(remaining, uint64(len(packed)*8/width)))
-		if n == 0 && head>>1 > 0 {
-			return dst, io.ErrUnexpectedEOF
-		}
-		if words, ok := any(dst).([]int32); ok && len(src) >= bitpack.PaddingInt32 {
-			bitpack.Unpack(words[len(dst):len(dst)+n], packed[:len(packed)+bitpack.PaddingInt32], uint(width))
-			dst = dst[:len(dst)+n]
-			continue
-		}
-		done := 0
-		if levels, ok := any(&dst).(*[]byte); ok && width <= 8 {
-			done = unpackBytes((*levels)[len(dst):len(dst)+n], packed, uint(width))
-			dst = dst[:len(dst)+done]
-		}
-		for i := done; i < n; i++ {
-			pos := i * width
-			b := packed[pos/8:]
-			if len(b) >= 8 {
-				dst = append(dst, T(binary.LittleEndian.Uint64(b)>>(pos%8)&mask))
-			} else {
-				dst = append(dst, T(readWord(b)>>(pos%8)&mask))
-			}
+		for i := unpackBytes(out, src[x.offset:], uint(width)); i < len(out); i++ {
+			out[i] = byte(packedValue(src[x.offset:], width, i))
 		}
 	}
 	return dst, nil
@@ -97,20 +116,11 @@ func unpackBytes(dst, packed []byte, width uint) (n int) {
 	return n
 }
 
-// allPresent reports whether a page's encoded definition levels are runs that mark every row as non-null.
-func allPresent(levels []byte, rows int) bool {
-	for rows > 0 {
-		head, n := binary.Uvarint(levels)
-		if n <= 0 || head&1 != 0 || n == len(levels) || levels[n] != 1 {
-			return false
-		}
-		levels, rows = levels[n+1:], rows-int(min(head>>1, uint64(rows)))
-	}
-	return true
-}
-
 // readWord reads up to 8 bytes as a little-endian integer.
 func readWord(b []byte) uint64 {
+	if len(b) >= 8 {
+		return binary.LittleEndian.Uint64(b)
+	}
 	var full [8]byte
 	copy(full[:], b)
 	return binary.LittleEndian.Uint64(full[:])

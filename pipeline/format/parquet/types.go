@@ -22,11 +22,15 @@ type kind struct {
 	columns.Kind
 	// load converts the decoded values of a data or dictionary page.
 	load  func(v encoding.Values, n int) columns.Values
-	shape *shape // set for nested values
+	widen widener // set if load does nothing else, so that plain pages can be converted piecemeal
+	shape *shape  // set for nested values
 	// absent is true for a table's field that is not read from the file. Its value is constant, or null if that is nil.
 	absent   bool
 	constant *columns.Constant
 }
+
+// replaceLoad gives the kind another conversion.
+func (k *kind) replaceLoad(load loader) { k.load, k.widen = load, nil }
 
 // newKind returns the kind for a plan type.
 func newKind(typ string, load func(encoding.Values, int) columns.Values) kind {
@@ -68,23 +72,23 @@ func scalarKind(c *parquet.Column) (kind, error) {
 	case *pqformat.UUIDType:
 		return binaryStringKind(plan.UUID, formatFixed(16, columns.AppendUUID)), nil
 	case *pqformat.IntType:
-		name := "int"
+		name, widen := "int", widenSigned
 		if !t.IsSigned {
-			name = "uint"
+			name, widen = "uint", widenUnsigned
 		}
-		load := load64
+		k := columns.KindOf(fmt.Sprintf("%s%d", name, t.BitWidth))
 		if physical == parquet.Int32 {
-			load = loadInt32
-			if !t.IsSigned {
-				load = loadUint32
-			}
+			return widenedKind(k, widen), nil
 		}
-		return newKind(fmt.Sprintf("%s%d", name, t.BitWidth), load), nil
+		return kind{Kind: k, load: load64}, nil
 	case *pqformat.DecimalType:
 		k := columns.DecimalKind(int(t.Precision), int(t.Scale))
+		if physical == parquet.Int32 && k.Type != "string" {
+			return widenedKind(k, widenSigned), nil
+		}
 		return kind{Kind: k, load: decimalLoader(physical, k, int(t.Scale))}, nil
 	case *pqformat.DateType:
-		return kind{Kind: columns.DateKind(), load: loadDates}, nil
+		return widenedKind(columns.DateKind(), widenDates), nil
 	case *pqformat.TimestampType:
 		zone := plan.Local
 		if t.IsAdjustedToUTC {
@@ -109,13 +113,13 @@ func scalarKind(c *parquet.Column) (kind, error) {
 	case parquet.Boolean:
 		return newKind("bool", loadBools), nil
 	case parquet.Int32:
-		return newKind("int32", loadInt32), nil
+		return widenedKind(columns.KindOf("int32"), widenSigned), nil
 	case parquet.Int64:
 		return newKind("int64", load64), nil
 	case parquet.Int96: // used only for timestamps
 		return kind{Kind: columns.StoredKind("time", plan.Storage{Int96: true}.Stored("time")), load: loadInt96}, nil
 	case parquet.Float:
-		return newKind("float32", loadFloat32), nil
+		return widenedKind(columns.KindOf("float32"), widenFloats), nil
 	case parquet.Double:
 		return newKind("float64", load64), nil
 	case parquet.ByteArray:
@@ -147,36 +151,6 @@ func loadNothing(encoding.Values, int) columns.Values { return columns.Values{} 
 
 func load64(v encoding.Values, _ int) columns.Values { return columns.Values{N: asUint64s(v)} }
 
-// widen converts 4-byte values to 8-byte values.
-func widen(in []int32, wide func(int32) uint64) columns.Values {
-	n := make([]uint64, len(in))
-	for i, x := range in {
-		n[i] = wide(x)
-	}
-	return columns.Values{N: n}
-}
-
-func loadInt32(v encoding.Values, _ int) columns.Values {
-	return widen(v.Int32(), func(x int32) uint64 { return uint64(int64(x)) })
-}
-
-func loadUint32(v encoding.Values, _ int) columns.Values {
-	return widen(v.Int32(), func(x int32) uint64 { return uint64(uint32(x)) })
-}
-
-func loadDates(v encoding.Values, _ int) columns.Values {
-	return widen(v.Int32(), func(x int32) uint64 { return uint64(columns.SecondsOfDay(int64(x))) })
-}
-
-func loadFloat32(v encoding.Values, _ int) columns.Values {
-	f := v.Float()
-	n := make([]uint64, len(f))
-	for i, x := range f {
-		n[i] = math.Float64bits(float64(x))
-	}
-	return columns.Values{N: n}
-}
-
 func loadBools(v encoding.Values, count int) columns.Values {
 	b := v.Boolean()
 	n := make([]uint64, min(count, len(b)*8))
@@ -190,7 +164,7 @@ func timeOfDayLoader(physical parquet.Kind, unit time.Duration) func(encoding.Va
 	return func(v encoding.Values, count int) columns.Values {
 		in := columns.Values{}
 		if physical == parquet.Int32 {
-			in = loadInt32(v, count)
+			in = widener(widenSigned).load(v, count)
 		} else {
 			in.N = append(in.N, asUint64s(v)...)
 		}
@@ -257,11 +231,7 @@ func loadFloat16(v encoding.Values, _ int) columns.Values {
 
 // decimalLoader returns a load function for decimals of kind k, which are stored as unscaled integers.
 func decimalLoader(physical parquet.Kind, k columns.Kind, scale int) func(encoding.Values, int) columns.Values {
-	switch {
-	case k.Type == "string":
-	case physical == parquet.Int32:
-		return loadInt32
-	case physical == parquet.Int64:
+	if k.Type != "string" && physical == parquet.Int64 {
 		return load64
 	}
 	return func(v encoding.Values, count int) (out columns.Values) {

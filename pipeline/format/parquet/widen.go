@@ -1,0 +1,49 @@
+package parquet
+
+import (
+	"math"
+
+	"github.com/parquet-go/parquet-go/encoding"
+
+	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// widener converts values of 4 bytes to as many words.
+type widener func(dst []uint64, src []int32)
+
+func widenedKind(k columns.Kind, widen widener) kind {
+	return kind{Kind: k, load: widen.load, widen: widen}
+}
+
+func (widen widener) load(v encoding.Values, _ int) columns.Values {
+	data, _ := v.Data()
+	src := vector.Cast[int32](data)
+	dst := make([]uint64, len(src))
+	widen(dst, src)
+	return columns.Values{N: dst}
+}
+
+func widenSigned(dst []uint64, src []int32) {
+	for i, x := range src[:len(dst)] {
+		dst[i] = uint64(int64(x))
+	}
+}
+
+func widenUnsigned(dst []uint64, src []int32) {
+	for i, x := range src[:len(dst)] {
+		dst[i] = uint64(uint32(x))
+	}
+}
+
+func widenDates(dst []uint64, src []int32) {
+	for i, x := range src[:len(dst)] {
+		dst[i] = uint64(columns.SecondsOfDay(int64(x)))
+	}
+}
+
+func widenFloats(dst []uint64, src []int32) {
+	for i, x := range src[:len(dst)] {
+		dst[i] = math.Float64bits(float64(math.Float32frombits(uint32(x))))
+	}
+}
