@@ -30,7 +30,7 @@ func orElse(kind vector.Kind, a, b Value) Value {
 			return v
 		}
 		m.bRows = selectNulls(m.bRows, v, rows)
-		nonNull = vector.Without(nonNull, rows, m.bRows)
+		nonNull = v.NonNull(nonNull, rows)
 		return m.merge(s, kind, v, nonNull, b(s, m.bRows))
 	}
 }
@@ -50,7 +50,7 @@ func (m *merger) merge(s *Scope, kind vector.Kind, a *vector.Vector, aRows []int
 }
 
 func (m *merger) take(src *vector.Vector, rows []int32) {
-	if m.out.Kind == vector.Text || len(src.Hi)+len(src.Null) > 0 {
+	if m.out.Kind == vector.Text || len(src.Hi) > 0 {
 		for _, i := range rows {
 			m.out.Set(int(i), src, int(i))
 		}
@@ -58,6 +58,12 @@ func (m *merger) take(src *vector.Vector, rows []int32) {
 	}
 	for _, i := range rows {
 		m.out.N[i] = src.N[i]
+	}
+	if len(src.Null) > 0 {
+		m.out.Null = vector.Grown(m.out.Null, m.out.Len())
+		for _, i := range rows {
+			m.out.Null[i] = src.Null[i]
+		}
 	}
 }
 

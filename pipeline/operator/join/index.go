@@ -181,7 +181,7 @@ func (x *index) findDense(numbers []int32, keys *vector.Vector) {
 	}
 }
 
-// filterDense returns the rows whose key is in the bitmap. It ignores the high words of wide keys.
+// filterDense returns the rows whose key is in the bitmap and not null. It ignores the high words of wide keys.
 func (x *index) filterDense(dst []int32, keys *vector.Vector) []int32 {
 	dst = vector.Sized(dst, keys.Len())
 	words, low, last, n := x.words, x.low, uint64(len(x.words)-1), 0
@@ -190,12 +190,12 @@ func (x *index) filterDense(dst []int32, keys *vector.Vector) []int32 {
 		dst[n] = int32(i)
 		n += int(words[min(at/32, last)].bits >> (at % 32) & 1)
 	}
-	return dst[:n]
+	return keys.NonNull(dst, dst[:n])
 }
 
 // canFilterDense reports whether the bitmap alone determines which rows of b have a match.
 func (x *index) canFilterDense(b *vector.Batch, side *side) bool {
-	return x.words != nil && len(side.keys) == 1 && len(b.Cols[side.keys[0]].Null)+len(b.Cols[side.keys[0]].Hi) == 0
+	return x.words != nil && len(side.keys) == 1 && len(b.Cols[side.keys[0]].Hi) == 0
 }
 
 // matchingRows returns the rows of b that have a match.
@@ -205,13 +205,13 @@ func (x *index) matchingRows(s *searchBuffers, b *vector.Batch, side *side) []in
 		return s.matchable
 	}
 	numbers := x.find(s, b, side).numbers
-	s.matchable = s.matchable[:0]
+	s.matchable = vector.Sized(s.matchable, len(numbers))
+	n := 0
 	for row, number := range numbers {
-		if number >= 0 {
-			s.matchable = append(s.matchable, int32(row))
-		}
+		s.matchable[n] = int32(row)
+		n += vector.Bit(number >= 0)
 	}
-	return s.matchable
+	return s.matchable[:n]
 }
 
 // findPrefiltered looks up multi-column keys in the hash table, skipping the rows whose first column is not in the
@@ -242,11 +242,6 @@ func (x *index) find(s *searchBuffers, b *vector.Batch, side *side) matches {
 	} else {
 		numbers = x.table.Find(&s.probe, s.keys, b.Len)
 	}
-	if matchable := side.matchableRows(&s.matchable, b); len(matchable) < b.Len {
-		s.rowBuf = vector.Without(s.rowBuf, vector.Rows(b.Len), matchable)
-		for _, row := range s.rowBuf {
-			numbers[row] = -1
-		}
-	}
+	side.unmatchMissing(numbers, b)
 	return matches{numbers, x.rowLists}
 }

@@ -123,26 +123,35 @@ func (s *side) addKey(fields []plan.Field, name string) *plan.Field {
 // storage.
 func (s *side) matchableRows(buf *[]int32, b *vector.Batch) []int32 {
 	rows := vector.Rows(b.Len)
-	drop := func(isMissing func(row int32) bool) {
-		remaining := vector.Sized(*buf, b.Len)[:0]
-		for _, row := range rows {
-			if !isMissing(row) {
-				remaining = append(remaining, row)
-			}
-		}
-		*buf, rows = remaining, remaining
-	}
 	for _, k := range s.keys {
-		if nulls := b.Cols[k].Null; slices.Contains(nulls, true) {
-			drop(func(row int32) bool { return nulls[row] })
+		if v := b.Cols[k]; slices.Contains(v.Null, true) {
+			*buf = v.NonNull(*buf, rows)
+			rows = *buf
 		}
 	}
 	for _, k := range s.emptyIsNull {
-		if spans := b.Cols[k].N; slices.ContainsFunc(spans, func(w int64) bool { return w&vector.MaxText == 0 }) {
-			drop(func(row int32) bool { return spans[row]&vector.MaxText == 0 })
+		if spans := b.Cols[k].N; slices.ContainsFunc(spans, isEmptyText) {
+			*buf = slices.DeleteFunc(append((*buf)[:0], rows...), func(row int32) bool { return isEmptyText(spans[row]) })
+			rows = *buf
 		}
 	}
 	return rows
+}
+
+func isEmptyText(span int64) bool { return span&vector.MaxText == 0 }
+
+// unmatchMissing sets the key numbers of the rows that matchableRows omits to -1.
+func (s *side) unmatchMissing(numbers []int32, b *vector.Batch) {
+	for _, k := range s.keys {
+		for i, null := range b.Cols[k].Null {
+			numbers[i] |= -int32(vector.Bit(null))
+		}
+	}
+	for _, k := range s.emptyIsNull {
+		for i, span := range b.Cols[k].N {
+			numbers[i] |= -int32(vector.Bit(isEmptyText(span)))
+		}
+	}
 }
 
 // Use implements operator.Operator.
@@ -184,8 +193,14 @@ func (j *Join) Worker(_, input int) operator.Push {
 	p := j.newProber()
 	return func(in *vector.Batch, out operator.Output) error {
 		progress := &operator.Progress{Batch: in}
+		keepsOnlySingleMatches := (j.inner || j.semi) && j.where == nil && (j.index.starts == nil || j.existenceOnly())
+		if codes := p.entries.lookUp(j, &p.search, in); codes != nil && keepsOnlySingleMatches {
+			return p.joinEntries(progress, codes, out)
+		} else if codes != nil {
+			return p.join(progress, &j.rows, matches{p.entries.numbersOf(codes), j.index.rowLists}, out)
+		}
 		keys := loaded.Load(in, j.left.keys)
-		if (j.inner || j.semi) && j.where == nil && (j.index.starts == nil || j.existenceOnly()) && j.index.canFilterDense(keys, &j.left) {
+		if keepsOnlySingleMatches && j.index.canFilterDense(keys, &j.left) {
 			return p.joinDense(progress, keys.Cols[j.left.keys[0]], out)
 		}
 		return p.join(progress, &j.rows, j.index.find(&p.search, keys, &j.left), out)

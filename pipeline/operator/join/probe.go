@@ -20,6 +20,7 @@ type prober struct {
 	condition eval.Test
 	scope     eval.Scope
 	words     leftWords
+	entries   entryNumbers
 	asOfValue eval.Value
 
 	lefts, rights []int32 // row indexes of the current pairs
