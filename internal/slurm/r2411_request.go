@@ -48,7 +48,11 @@ func (r request) licences() string { return strings.TrimPrefix(licenceText(r.Job
 func (r request) tasks() int32 { return max(1, r.Spec.Tasks, job.Total(r.Job).Tasks) }
 
 func (r request) cpusPerNode() int32 {
-	return max(r.Spec.MinCpus, max(1, r.Spec.TasksPerNode)*max(1, r.Spec.CpusPerTask))
+	tasks := max(1, r.Spec.TasksPerNode)
+	if r.Spec.Tasks == 1 { // Slurm assumes a full node for any larger number, even one below TasksPerNode.
+		tasks = 1
+	}
+	return max(r.Spec.MinCpus, tasks*max(1, r.Spec.CpusPerTask))
 }
 
 // mayRequeue returns Slurm's flag, which is also set for an allocation although it has no effect there.

@@ -37,6 +37,14 @@ func TestReleaseChoosesTheForm(t *testing.T) {
 	}
 }
 
+func TestCPUsOfANode(t *testing.T) {
+	for tasks, want := range map[int32]int32{0: 6, 1: 2, 6: 6} {
+		if got := (request{&v1.Job{Spec: &v1.JobSpec{Tasks: tasks, TasksPerNode: 3, CpusPerTask: 2}}}).cpusPerNode(); got != want {
+			t.Errorf("%d tasks: got %d, want %d", tasks, got, want)
+		}
+	}
+}
+
 func TestReleaseChoosesTheOutcome(t *testing.T) {
 	jobs := []*v1.Job{
 		{Id: 90, State: job.Pending, Spec: &v1.JobSpec{WorkDir: "/w", Output: "o%N", TimeLimitSeconds: 400 * cmdline.Day}},
