@@ -2,6 +2,7 @@ package types
 
 import (
 	"math"
+	"math/big"
 	"strconv"
 	"strings"
 	"time"
@@ -60,9 +61,36 @@ func postgresFloat(f float64, bits int) string {
 	case math.IsInf(f, -1):
 		return "-Infinity"
 	case size >= math.Pow10(exactDigits(bits)) || size < 1e-4 && size != 0:
-		return strconv.FormatFloat(f, 'e', -1, bits)
+		return unambiguousFloat(f, bits)
 	}
 	return strconv.FormatFloat(f, 'f', -1, bits)
+}
+
+// unambiguousFloat returns the shortest text that is closer to f than to any other float. Go also accepts one that is
+// halfway to a neighbour, such as 1e+23.
+func unambiguousFloat(f float64, bits int) string {
+	text := strconv.FormatFloat(f, 'e', -1, bits)
+	if math.Abs(f) < 1 { // No short text is halfway between two fractions.
+		return text
+	}
+	for digits := 0; isHalfway(text, bits); digits++ {
+		longer := strconv.FormatFloat(f, 'e', digits, bits)
+		if parsed, err := strconv.ParseFloat(longer, bits); err == nil && parsed == f {
+			text = longer
+		}
+	}
+	return text
+}
+
+// isHalfway reports whether a whole number needs exactly one bit more than a float has.
+func isHalfway(text string, bits int) bool {
+	const allBits = 1100
+	mantissaBits := uint(53)
+	if bits == 32 {
+		mantissaBits = 24
+	}
+	exact, _, err := big.ParseFloat(text, 10, allBits, big.ToNearestEven)
+	return err == nil && exact.MinPrec() == mantissaBits+1
 }
 
 // postgresSpan marks a positive field that follows a negative one, as in "-1 days +02:00:00".

@@ -40,8 +40,8 @@ func (b *binder) postgresCall(at offset, name string, args []*logical.Expr) *log
 		return asNumeric(scalarCall(at, name, args))
 	case name == "extract" && n == 2:
 		return postgresExtract(at, args[0], args[1])
-	case name == "date_trunc" && n == 2 && args[1].Type.HasDate():
-		return postgresTruncation(at, args[0], args[1])
+	case name == "date_trunc" && (n == 2 && args[1].Type.HasDate() || n == 3):
+		return postgresTruncation(at, args)
 	case name == "array_length" && n == 2:
 		return scalarCall(at, "nullif", []*logical.Expr{scalarCall(at, name, args), logical.IntLiteral(0, at)})
 	case name == "timezone" && slices.Contains(abbreviations, strings.ToUpper(args[0].Literal)):
@@ -175,13 +175,19 @@ func postgresExtract(at offset, part, t *logical.Expr) *logical.Expr {
 }
 
 // postgresTruncation lets a century and a millennium begin with a year that ends in 1.
-func postgresTruncation(at offset, part, t *logical.Expr) *logical.Expr {
-	truncate := func(t *logical.Expr) *logical.Expr { return scalarCall(at, "date_trunc", []*logical.Expr{part, t}) }
+func postgresTruncation(at offset, args []*logical.Expr) *logical.Expr {
+	part, t, zone := args[0], args[1], args[2:]
+	if len(zone) > 0 {
+		t = call(at, "$local", zone[0], cast(at, t, types.TimestampTZ))
+	}
 	year := intervalOfText("1 year", at)
-	shifted := call(at, "+", truncate(call(at, "-", t, year)), year)
+	shifted := call(at, "+", scalarCall(at, "date_trunc", []*logical.Expr{part, call(at, "-", t, year)}), year)
+	if len(zone) > 0 {
+		shifted = call(at, "$utc", zone[0], shifted)
+	}
 	switch {
 	case part.Op != logical.OpText:
-		return choose(call(at, "$matches", part, textLiteral(`(?i)^(c|mils?$|millenn)`, at)), shifted, truncate(t))
+		return choose(call(at, "$matches", part, textLiteral(`(?i)^(c|mils?$|millenn)`, at)), shifted, scalarCall(at, "date_trunc", args))
 	case datePart(part) == "century", datePart(part) == "millennium":
 		return shifted
 	}

@@ -155,6 +155,7 @@ type options struct {
 	scale          uint
 	timeScale      uint
 	trace          string
+	workload       string
 }
 
 // parseFlags parses the command line. Flag errors and the help text are printed to stderr.
@@ -173,6 +174,7 @@ func parseFlags(args []string, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench, sql, iceberg, streams, scale: comma-separated substrings of the query names to run, such as q01 or csv/joins (default all)")
 	fs.UintVar(&o.scale, "scale", 1, "tpch, sql, iceberg, scale: scale factor, where 1 is 6 million line items; streams: millions of events; fleet: thousands of workers")
 	fs.UintVar(&o.timeScale, "timescale", 1, "fleet: multiplier for leases and other timeouts, for a machine that is too slow for its workers")
+	fs.StringVar(&o.workload, "workload", "", "sql: a directory of Parquet tables and .sql files, to measure instead of the built-in queries")
 	fs.StringVar(&o.trace, "trace", "", "replay: a trace in the Standard Workload Format (default is the model of Lublin and Feitelson)")
 	queued := fs.String("queued", "", "system: comma-separated numbers of queued runs, in ascending order (default 0,10000,100000); jobs: the last number sets how many pending jobs squeue lists")
 	fs.Usage = func() {
@@ -236,6 +238,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	}
 	b := &measure.Bench{
 		Root: abs, Dir: dir, Out: o.out, Data: data, Scale: float64(o.scale), TimeScale: o.timeScale, Queries: o.queries, Trace: o.trace,
+		Workload: o.workload,
 		Quick: o.quick, Rounds: o.rounds, Queued: o.queued, Log: stderr,
 	}
 	var runErr error

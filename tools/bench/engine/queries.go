@@ -20,7 +20,7 @@ const queryThreads = 2
 // suite is a set of queries whose results are averaged.
 type suite struct {
 	name    string // prefix of the result names
-	files   string // glob pattern for the pipelines or SQL files, relative to tools/bench
+	files   string // glob pattern for the pipelines or SQL files, absolute or relative to tools/bench
 	format  string // file format of the tables
 	ordered bool   // whether the row order must match; a SQL file decides that with ORDER BY
 }
@@ -124,7 +124,11 @@ func selectQueries(b *measure.Bench, suites []suite) (map[suite][]string, error)
 	chosen := map[suite][]string{}
 	var names []string
 	for _, s := range suites {
-		files, err := filepath.Glob(filepath.Join(b.Root, "tools", "bench", s.files))
+		pattern := s.files
+		if !filepath.IsAbs(pattern) {
+			pattern = filepath.Join(b.Root, "tools", "bench", pattern)
+		}
+		files, err := filepath.Glob(pattern)
 		if err != nil {
 			return nil, err
 		}
@@ -166,6 +170,7 @@ func readQuery(s suite, w workload, file string) (query, error) {
 		return w.params[name]
 	})
 	if s.isSQL() {
+		q.sql = strings.TrimSuffix(strings.TrimSpace(q.sql), ";") // DuckDB runs it within COPY.
 		q.ordered = outerOrder.MatchString(q.sql)
 		q.tables, err = namedTables(w.data, q.sql)
 		return q, err

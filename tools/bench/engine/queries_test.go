@@ -44,7 +44,8 @@ func TestCompareResults(t *testing.T) {
 		"null instead of a float":       {"('a', 1.50, NULL), ('b', NULL, 2e0)) t(k, d, f)", false, "got row"},
 		"different decimal":             {"('a', 1.5000000000001, 1e0), ('b', NULL, 2e0)) t(k, d, f)", false, "got row"},
 		"missing row":                   {"('a', 1.50, 1e0)) t(k, d, f)", false, "1 rows instead of 2"},
-		"different column":              {"('a', 1.50, 1e0), ('b', NULL, 2e0)) t(k, d, g)", false, "got columns"},
+		"different name":                {"('a', 1.50, 1e0), ('b', NULL, 2e0)) t(k, d, g)", true, ""},
+		"missing column":                {"('a', 1.50), ('b', NULL)) t(k, d)", false, "got columns"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			rows, err := compareResults(db, write("got", c.rows), want, c.ordered)

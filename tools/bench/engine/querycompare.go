@@ -2,16 +2,15 @@ package engine
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/runink/runink/tools/duckdb"
 )
 
-// compareResults returns the row count of two Parquet files, or an error if their columns or rows differ. A value
-// that is a float in either file may have a relative error of 1e-9, because the order of summation affects the last
-// digits.
+// compareResults returns the row count of two Parquet files, or an error if their rows differ. Columns match by
+// position, because each engine has its own names for those without an alias. A value that is a float in either file
+// may have a relative error of 1e-9, because the order of summation affects the last digits.
 func compareResults(db *duckdb.Session, got, want string, ordered bool) (int, error) {
 	a, err := describeResult(db, got)
 	if err != nil {
@@ -21,16 +20,17 @@ func compareResults(db *duckdb.Session, got, want string, ordered bool) (int, er
 	switch {
 	case err != nil:
 		return 0, err
-	case !slices.Equal(a.columns, b.columns):
+	case len(a.columns) != len(b.columns):
 		return 0, fmt.Errorf("got columns %v instead of %v", a.columns, b.columns)
 	case a.rows != b.rows:
 		return 0, fmt.Errorf("got %d rows instead of %d", a.rows, b.rows)
 	case !ordered && a.hash == b.hash: // avoids sorting millions of rows
 		return a.rows, nil
 	}
-	var exact, floats, equal []string
-	for i, name := range a.columns {
-		c := strconv.Quote(name)
+	var names, exact, floats, equal []string
+	for i := range a.columns {
+		c := "c" + strconv.Itoa(i)
+		names = append(names, c)
 		same := fmt.Sprintf("a.%[1]s IS NOT DISTINCT FROM b.%[1]s", c)
 		if a.float[i] || b.float[i] {
 			floats = append(floats, c)
@@ -40,12 +40,12 @@ func compareResults(db *duckdb.Session, got, want string, ordered bool) (int, er
 		}
 		equal = append(equal, "("+same+")")
 	}
-	order := ""
+	clauses := " t(" + strings.Join(names, ", ") + ")"
 	if !ordered {
-		order = " ORDER BY " + strings.Join(append(exact, floats...), ", ")
+		clauses += " ORDER BY " + strings.Join(append(exact, floats...), ", ")
 	}
 	differing, err := db.Query(fmt.Sprintf("SELECT a::TEXT, b::TEXT FROM (FROM %s%s) a POSITIONAL JOIN (FROM %s%s) b WHERE (%s) IS NOT TRUE LIMIT 1",
-		duckdb.Quote(got), order, duckdb.Quote(want), order, strings.Join(equal, " AND ")))
+		duckdb.Quote(got), clauses, duckdb.Quote(want), clauses, strings.Join(equal, " AND ")))
 	if err != nil {
 		return 0, err
 	}

@@ -192,7 +192,7 @@ func (r *queryRun) duckdb(ctx context.Context, q query, result string) (_ cost, 
 			return cost{}, err
 		}
 	}
-	a, err := db.Query(fmt.Sprintf("COPY (%s) TO %s (FORMAT parquet, COMPRESSION zstd)", q.sql, duckdb.Quote(result)))
+	a, err := db.Query(fmt.Sprintf("COPY (%s\n) TO %s (FORMAT parquet, COMPRESSION zstd)", q.sql, duckdb.Quote(result)))
 	if err != nil {
 		return cost{}, err
 	}

@@ -14,13 +14,17 @@ import (
 	"github.com/runink/runink/tools/bench/measure"
 )
 
-// sqlSuite returns the suite of the SQL files in dir, which is relative to tools/bench.
+// sqlSuite returns the suite of the SQL files in dir, which is absolute or relative to tools/bench.
 func sqlSuite(dir string) suite {
 	return suite{name: "sql/" + filepath.Base(dir), files: dir + "/*.sql", format: "parquet"}
 }
 
 // SQL measures `runink sql` and DuckDB on the same query texts.
 func SQL(ctx context.Context, b *measure.Bench) error {
+	if b.Workload != "" {
+		return measureDirectory(ctx, b)
+	}
+	b.Logf("   skipping TPC-DS and other workloads that are not in the repository: pass their directory with -workload")
 	tpch, startup := sqlSuite("queries/tpch"), sqlSuite("workloads/startup")
 	generated := []suite{sqlSuite("workloads/tuning"), sqlSuite("workloads/heldout"), sqlSuite("workloads/scans"), sqlSuite("workloads/joinorder")}
 	chosen, err := selectQueries(b, append([]suite{startup, tpch}, generated...))

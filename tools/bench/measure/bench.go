@@ -16,6 +16,7 @@ type Bench struct {
 	Scale     float64 // value of -scale
 	TimeScale uint    // value of -timescale
 	Queries   string  // value of -queries
+	Workload  string  // value of -workload
 	Trace     string  // value of -trace
 	Quick     bool
 	Rounds    int   // value of -rounds; 0 means that each group uses its default

@@ -48,7 +48,7 @@ func (f failure) excuseInPostgres() exceptions.Exception {
 	switch {
 	case f.isUnspecified(), f.is("ntile") && strings.Contains(f.query, "ntile(x"), f.is("op_shift") && !alike(f.meaning, f.other):
 		return exceptions.Unspecified
-	case f.is("right") && strings.Contains(f.query, "-2147483648"), f.is("age") && strings.Contains(f.query, "infinity"), f.roundsShareOfMonth(), f.passesThroughDouble():
+	case f.is("right") && strings.Contains(f.query, "-2147483648"), f.is("age") && strings.Contains(f.query, "infinity"), f.roundsShareOfMonth(), f.passesThroughDouble(), f.roundsOneSideOfIn():
 		return exceptions.OracleFault
 	case f.changesDepth(), f.is("unnest|op_contains|subscript") && strings.Contains(f.query, "[][]"):
 		return exceptions.ListDepth
@@ -82,7 +82,14 @@ func (f failure) isAlikeInBothDialects() bool {
 // passesThroughDouble reports whether PostgreSQL has lost the last microsecond of a time that it computes with doubles.
 func (f failure) passesThroughDouble() bool {
 	return f.is("op_multiply|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{12}`, f.query) && f.differsByAtMost(0.1) ||
+		f.is("avg") && f.got.typ == "INTERVAL" && matches(`\d{6} days`, f.got.String()) && f.differsByAtMost(1e-4) ||
 		f.is("to_timestamp") && f.differsOnlyIn(func(text string) string { return text[:min(len(text), len("1970-01-01 00:00:00.0000"))] })
+}
+
+// roundsOneSideOfIn reports whether PostgreSQL has made a list with a REAL into an array of that type, and has compared
+// it with a double. A value then differs from itself.
+func (f failure) roundsOneSideOfIn() bool {
+	return f.is("op_in") && strings.Contains(f.query, "REAL") && alike(f.got, f.other)
 }
 
 // printsJSON reports whether a text differs only in how it spaces and orders JSON.
