@@ -123,7 +123,7 @@ var behaviours = []Behaviour{
 			all(with("cpus-per-gpu"), with("NumCPUs"), in(`CpusPerTres cpus[-_]per[-_]tres SLURM_CPUS_PER_GPU`)),
 		)),
 		all(neverRan, with(interactingSizes), anyOf(sizes, gpuRequests)),
-		all(neverRan, with("nodelist"), func(d difference) bool { return strings.Contains(d.job.options["nodes"], "-") }, sizes),
+		all(neverRan, with("nodelist begin"), func(d difference) bool { return strings.Contains(d.job.options["nodes"], "-") }, sizes),
 		all(anyOf(paths, in(`%[oZ] Command WorkDir (current_)?working_directory PWD SLURM_(SUBMIT|WORKING)_DIR`)), apartFrom(`/\.?`), with("chdir")),
 		all(gpuRequests, with("gres"), with("gpus-per-node"), slurmSays(`"?gres/gpu[^,]*,gres/gpu.*`)),
 		all(in(`NumNodes`), apartFrom(`-\d+`)),
@@ -179,6 +179,7 @@ var behaviours = []Behaviour{
 	)},
 	{"More combinations of options are accepted", anyOf(
 		all(runinkSays("0"), refused(`--gpus < -N|Failed to ensure --gpus >=|(salloc|srun): error: Invalid --signal|did not request any GPU|used without either --gpus|Conflicting options, -a and -p|mutually exclusive|with and without type identification|please use one or the other|ArrayTaskThrottle is only allowed|Invalid --mem-per-[cg]pu`)),
+		all(runinkSays("0"), of(updateCommand), ofArray, refused(`Job resizing not supported for job arrays`)),
 		all(runinkSays("0"), of(updateCommand), with("ntasks-per-gpu"), refused(`Invalid generic resource`)),
 		all(of("sacct"), given("-N", "--nodelist"), given("-L", "--allclusters"), isRow, onlyInRunink), // Only slurmdbd's log has the error.
 	)},
