@@ -131,6 +131,7 @@ func TestPostgresDialect(t *testing.T) {
 		"SELECT (DATE '2021-01-03' AT TIME ZONE 'Asia/Tokyo')::text":                                                  "2021-01-03 09:00:00",
 		"SELECT date_trunc('century', TIMESTAMPTZ '1969-06-01 00:00:00+00', 'Asia/Tokyo')::text":                      "1900-12-31 15:00:00+00",
 		"SELECT 1e23::float8::text || ' ' || 1e22::float8::text || ' ' || 63050394783186944::float8::text":            "9.999999999999999e+22 1e+22 6.3050394783186944e+16",
+		"SELECT array_to_json(ARRAY[TIMESTAMP '2024-01-01'], true) ->> 0":                                             "2024-01-01T00:00:00",
 		"SELECT 7 / '2'": "3",
 		"SELECT 7 / 2":   "3",
 		"SELECT coalesce(x, 0) FROM (VALUES (1), (NULL)) v(x) ORDER BY x DESC LIMIT 1": "0",

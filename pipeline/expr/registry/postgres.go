@@ -52,9 +52,11 @@ func addPostgres(t table) {
 	add("@>", hasAll)
 	add("<@", swapped(hasAll))
 	add("||", takes(types.JSON, types.JSON).returns(types.JSON, mergeJSON))
-	add("to_json to_jsonb row_to_json array_to_json", takes(anyValue).returns(types.JSON, func(a *Args) (types.Value, error) {
+	toJSON := func(a *Args) (types.Value, error) {
 		return string(a.Params[0].AppendJSON(nil, a.Values[0], types.Type.FormatPostgresJSON)), nil
-	}))
+	}
+	add("to_json to_jsonb row_to_json array_to_json", takes(anyValue).returns(types.JSON, toJSON))
+	add("row_to_json array_to_json", takes(anyValue, types.Boolean).returns(types.JSON, toJSON))
 
 	t.add(PostgresText, takes(anyValue).infallible().returns(text, func(a *Args) (types.Value, error) {
 		return a.Params[0].FormatPostgres(a.Values[0]), nil

@@ -46,7 +46,7 @@ func respellIntervals(c column) column {
 // excuseInPostgres is like excuse, where meaning is PostgreSQL's answer.
 func (f failure) excuseInPostgres() exceptions.Exception {
 	switch {
-	case f.isUnspecified(), f.is("ntile") && strings.Contains(f.query, "ntile(x"), f.is("op_shift") && !alike(f.meaning, f.other):
+	case f.isUnspecified(), f.is("ntile") && matches(`ntile\([^)]*\bx\d`, f.query), f.is("op_shift") && !alike(f.meaning, f.other):
 		return exceptions.Unspecified
 	case f.is("right") && strings.Contains(f.query, "-2147483648"), f.is("age") && strings.Contains(f.query, "infinity"), f.roundsShareOfMonth(), f.passesThroughDouble(), f.roundsOneSideOfIn():
 		return exceptions.OracleFault
@@ -81,7 +81,7 @@ func (f failure) isAlikeInBothDialects() bool {
 
 // passesThroughDouble reports whether PostgreSQL has lost the last microsecond of a time that it computes with doubles.
 func (f failure) passesThroughDouble() bool {
-	return f.is("op_multiply|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{12}`, f.query) && f.differsByAtMost(0.1) ||
+	return f.is("op_multiply|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{12}|\d{7}\.\d`, f.query) && f.differsByAtMost(0.1) ||
 		f.is("avg") && f.got.typ == "INTERVAL" && matches(`\d{6} days`, f.got.String()) && f.differsByAtMost(1e-4) ||
 		f.is("to_timestamp") && f.differsOnlyIn(func(text string) string { return text[:min(len(text), len("1970-01-01 00:00:00.0000"))] })
 }
