@@ -158,8 +158,8 @@ func (s *SharedResult) Reader() (*Reuse, func(*Expr) *Expr) {
 	return r, Replacing(s.Columns, r.Columns)
 }
 
-// Reuse reads a shared result, and has one column for each of the result's. It is a leaf, so no condition of one reader
-// can move into the result.
+// Reuse reads a shared result, and has one column for each of the result's. It is a leaf, because the conditions of one
+// reader alone cannot move into the result.
 type Reuse struct {
 	Of      *SharedResult
 	Columns []*Column

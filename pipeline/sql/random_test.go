@@ -119,6 +119,21 @@ func (g *generator) query(outer []string, depth int) string {
 		g.pick("", "", "", " ORDER BY 1, 2, 3 LIMIT 3", " ORDER BY 1 DESC, 2 NULLS FIRST, 3 LIMIT 2 OFFSET 1"))
 }
 
+// sharingQuery reads a WITH query several times, and mostly compares one of its columns with constants. Such conditions
+// move into the WITH query, and across the keys of outer, semi and anti joins.
+func (g *generator) sharingQuery() string {
+	column := g.pick("a", "b", "c")
+	test := func(table string) string {
+		return table + "." + g.pick(column, column, column, "a") + g.pick(" = 1", " = 2", " > 1", " < 1 + 1", " IS NULL", " IS NOT NULL", " IN (0, 3)")
+	}
+	key := func(table string) string {
+		return fmt.Sprintf("x.%s %s %s.%s", g.pick(column, "a"), g.pick("=", "=", "IS NOT DISTINCT FROM"), table, g.pick(column, "b"))
+	}
+	join := fmt.Sprintf("%sJOIN w y ON %s AND %s", g.pick("", "LEFT ", "LEFT ", "RIGHT ", "FULL "), key("y"), g.pick(test("y"), test("x"), "true"))
+	other := g.pick(test("y"), "true", fmt.Sprintf("%sEXISTS (FROM w z WHERE %s AND %s)", g.pick("", "NOT "), key("z"), g.pick(test("z"), "true")))
+	return fmt.Sprintf("WITH w AS (%s) SELECT x.a, x.b, y.c FROM w x %s WHERE %s %s %s", g.query(nil, 1), join, test("x"), g.pick("AND", "AND", "AND", "OR"), other)
+}
+
 // falseStatistics misleads the optimizer, which must not change a result.
 type falseStatistics struct {
 	logical.RowCount
@@ -145,6 +160,9 @@ func TestRandomQueries(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+uint64(*randomQueries); seed++ {
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 		query := fmt.Sprintf("/* seed %d */ %s", seed, g.query(nil, 2))
+		if seed%5 == 4 {
+			query = fmt.Sprintf("/* seed %d */ %s", seed, g.sharingQuery())
+		}
 		if d.statistics, d.cluster = g.statistics, nil; seed%3 == 0 {
 			d.cluster = &taskstest.Cluster{Workers: 3, Tasks: 4, FailureRate: 0.02, Seed: seed}
 		}

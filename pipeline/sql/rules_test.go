@@ -17,18 +17,19 @@ var update = flag.Bool("update", false, "rewrite the plans in testdata/rules")
 
 // ruleExamples holds a query whose plan each rule changes.
 var ruleExamples = map[rules.Rule]string{
-	rules.PushFilters:        "SELECT city FROM orders o JOIN shops s ON s.id = o.shop WHERE pieces > 1",
-	rules.FactorConditions:   "SELECT city FROM orders o, shops s WHERE s.id = o.shop AND open OR s.id = o.shop AND pieces > 1",
-	rules.InferFilters:       "SELECT city FROM orders o JOIN shops s ON s.id = o.shop WHERE s.id > 5",
-	rules.OrderConditions:    "SELECT id FROM orders WHERE note LIKE '%a%' AND pieces > 0",
-	rules.SimplifyOuterJoins: "SELECT city FROM orders o LEFT JOIN shops s ON s.id = o.shop WHERE open",
-	rules.OrderJoins:         "SELECT city FROM shops s JOIN orders o ON s.id = o.shop",
-	rules.ChooseBuildSide:    "SELECT city, note FROM shops s LEFT JOIN orders o ON s.id = o.shop",
-	rules.Preaggregate:       "SELECT city, sum(pieces) FROM orders o JOIN shops s ON s.id = o.shop GROUP BY city",
-	rules.RestrictGroups:     "SELECT (SELECT avg(pieces) FROM orders WHERE shop = s.id) FROM shops s WHERE city = 'Oslo'",
-	rules.KeepTopGroups:      "SELECT shop, count(*) FROM orders GROUP BY shop ORDER BY 2 LIMIT 3",
-	rules.LimitRank:          "SELECT id FROM orders QUALIFY rank() OVER (PARTITION BY shop ORDER BY day) <= 3",
-	rules.ExtractMembers:     "SELECT buyer.name FROM (FROM carts ORDER BY id)",
+	rules.PushFilters:         "SELECT city FROM orders o JOIN shops s ON s.id = o.shop WHERE pieces > 1",
+	rules.FactorConditions:    "SELECT city FROM orders o, shops s WHERE s.id = o.shop AND open OR s.id = o.shop AND pieces > 1",
+	rules.InferFilters:        "SELECT city FROM orders o JOIN shops s ON s.id = o.shop WHERE s.id > 5",
+	rules.OrderConditions:     "SELECT id FROM orders WHERE note LIKE '%a%' AND pieces > 0",
+	rules.SimplifyOuterJoins:  "SELECT city FROM orders o LEFT JOIN shops s ON s.id = o.shop WHERE open",
+	rules.OrderJoins:          "SELECT city FROM shops s JOIN orders o ON s.id = o.shop",
+	rules.ChooseBuildSide:     "SELECT city, note FROM shops s LEFT JOIN orders o ON s.id = o.shop",
+	rules.Preaggregate:        "SELECT city, sum(pieces) FROM orders o JOIN shops s ON s.id = o.shop GROUP BY city",
+	rules.RestrictGroups:      "SELECT (SELECT avg(pieces) FROM orders WHERE shop = s.id) FROM shops s WHERE city = 'Oslo'",
+	rules.KeepTopGroups:       "SELECT shop, count(*) FROM orders GROUP BY shop ORDER BY 2 LIMIT 3",
+	rules.LimitRank:           "SELECT id FROM orders QUALIFY rank() OVER (PARTITION BY shop ORDER BY day) <= 3",
+	rules.FilterSharedResults: "WITH w AS (SELECT shop, sum(pieces) AS n FROM orders GROUP BY shop) SELECT a.n - b.n FROM w a, w b WHERE a.shop = 1 AND b.shop = 2",
+	rules.ExtractMembers:      "SELECT buyer.name FROM (FROM carts ORDER BY id)",
 }
 
 // sampledCatalog has statistics in which each column has 100 values.

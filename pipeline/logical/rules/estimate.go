@@ -2,6 +2,7 @@ package rules
 
 import (
 	"math"
+	"slices"
 
 	"github.com/runink/runink/pipeline/logical"
 )
@@ -108,7 +109,7 @@ func (e *estimator) groups(r logical.Relation, keys []*logical.Column) float64 {
 		if k.Origin.Table == nil {
 			groups *= computedValues
 		} else {
-			groups *= e.domain(k)
+			groups *= e.distinct(r, k)
 		}
 	}
 	return min(groups, e.Rows(r))
@@ -122,6 +123,34 @@ func (e *estimator) keyDomain(columns []*logical.Column) float64 {
 		domain = min(domain, e.domain(c))
 	}
 	return domain
+}
+
+// unmatchedKeys returns the number of values that a key has in some rows, if that can exceed keyDomain. A calendar,
+// for example, has many more days than the sales that refer to it. Otherwise it returns 0.
+func (e *estimator) unmatchedKeys(foreign, primary *logical.Column, rows float64) float64 {
+	// An integer's domain is its range, so a sparse foreign key looks unique. A key that repeats is certainly foreign.
+	if foreign.Origin.Table == nil || primary.Origin.Table == nil || 2*e.domain(foreign) > foreign.Origin.Table.Rows() || e.domain(primary) < primary.Origin.Table.Rows() {
+		return 0
+	}
+	return min(rows, e.domain(primary))
+}
+
+// distinct returns the number of values of a column in a relation. Unlike domain, it considers the filters of its table.
+func (e *estimator) distinct(r logical.Relation, c *logical.Column) float64 {
+	values := e.domain(c)
+	logical.Walk(r, func(node logical.Relation) {
+		f, ok := node.(*logical.Filter)
+		if !ok {
+			return
+		}
+		if s, ok := f.In.(*logical.Scan); ok && slices.Contains(s.Columns, c) {
+			values = min(values, e.Rows(f))
+			if len(conditionsOn(c, f.Conditions)) == len(f.Conditions) {
+				values = max(1, min(values, e.domain(c)*e.Rows(f)/e.Rows(s)))
+			}
+		}
+	})
+	return values
 }
 
 // smallestTable returns the size of the smallest table that some columns come from, or infinity. It limits the number

@@ -17,6 +17,8 @@ type joinGraph struct {
 	predicates []*predicate
 	remaining  []*logical.Expr
 	at         int
+	// holding has the conditions from which others are inferred for the dependent leaves.
+	holding []*logical.Expr
 }
 
 // joinLeaf is a relation of the graph.
@@ -61,6 +63,9 @@ func (o *Optimizer) orderJoins(j *logical.Join, conditions []*logical.Expr) logi
 	conditions = slices.DeleteFunc(conditions, g.addKey)
 	if g.applies(InferFilters) {
 		conditions = g.withTransitiveFilters(conditions)
+	}
+	if g.applies(InferFilters) && !logical.IsUnbounded(j) { // A stream keeps the steps that its checkpoints know.
+		g.holding = slices.Clone(conditions)
 	}
 	for _, leaf := range g.leaves {
 		conditions = g.pushIntoLeaf(leaf, conditions)
@@ -167,7 +172,7 @@ func (g *joinGraph) pushIntoLeaf(leaf *joinLeaf, conditions []*logical.Expr) []*
 	if j := leaf.dependent; j != nil {
 		right := logical.SetOf(logical.Outputs(j.Right))
 		own, on := partition(g.factors(j.Conditions), right.Covers)
-		leaf.rel = g.pushDown(j.Right, own)
+		leaf.rel = g.pushDown(j.Right, append(own, acrossKeys(on, right, g.holding)...))
 		leaf.dependent = &logical.Join{Kind: j.Kind, Left: j.Left, Right: leaf.rel, Conditions: on, At: j.At}
 		for _, c := range logical.ColumnsOf(on...) {
 			if !right.Has[c] {

@@ -198,7 +198,7 @@ func (g *joinGraph) estimateJoin(left, right *joinTree) (rows, cost float64) {
 	combinations, limit, share := 1.0, 1.0, 1.0
 	for _, k := range g.keys {
 		if l, r := k.columnIn(left), k.columnIn(right); l != nil && r != nil {
-			combinations, limit = combinations*k.domain, max(limit, min(k.largestTableIn(left), k.largestTableIn(right)))
+			combinations, limit = combinations*max(k.domain, g.unmatchedKeys(l, r, right.rows), g.unmatchedKeys(r, l, left.rows)), max(limit, min(k.largestTableIn(left), k.largestTableIn(right)))
 		}
 	}
 	for _, p := range g.predicates {

@@ -105,9 +105,21 @@ func (o *Optimizer) paysOff(p *preaggregation, a *logical.Aggregate) bool {
 		return logical.ReadsChanges(p.in) && len(p.keys) == 1 &&
 			!slices.ContainsFunc(a.Calls, func(c logical.Result) bool { return c.Function == "sum" && logical.HasFloat(c.Args) })
 	}
-	const minRows, rowsPerGroup, maxExtraRows = 100_000, 8, 1.5
-	rows := o.Rows(p.in)
+	const minRows, maxExtraRows = 100_000, 1.5
+	rows, rowsPerGroup := o.Rows(p.in), 8.0
+	if countTexts(a.Keys) > countTexts(p.keys)+1 { // Hashing several texts for each row costs more than a second aggregate.
+		rowsPerGroup = 2
+	}
 	return rows >= minRows && rows <= maxExtraRows*o.Rows(a.In) && rows >= rowsPerGroup*o.groups(p.in, p.keys)
+}
+
+func countTexts(columns []*logical.Column) (n int) {
+	for _, c := range columns {
+		if logical.IsText(c.Type) {
+			n++
+		}
+	}
+	return n
 }
 
 // canPreaggregateBy reports whether the number of groups can be estimated, and whether the keys of a group are identical.

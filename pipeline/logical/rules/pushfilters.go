@@ -24,10 +24,7 @@ func (o *Optimizer) pushInto(r logical.Relation, conditions []*logical.Expr) log
 	}
 	switch r := r.(type) {
 	case *logical.Reuse:
-		if s := r.Of; !s.Optimized {
-			o.findShared(s.Rel)
-			s.Optimized, s.Rel = true, o.pushInto(s.Rel, nil)
-		}
+		o.visitShared(r, conditions)
 	case *logical.Step:
 		return o.pushIntoStep(r, conditions)
 	case *logical.Input:

@@ -17,7 +17,7 @@ type Rule string
 func All() []Rule {
 	return []Rule{
 		PushFilters, FactorConditions, InferFilters, OrderConditions, SimplifyOuterJoins, OrderJoins, ChooseBuildSide,
-		Preaggregate, RestrictGroups, KeepTopGroups, LimitRank, ExtractMembers,
+		Preaggregate, RestrictGroups, KeepTopGroups, LimitRank, ExtractMembers, FilterSharedResults,
 	}
 }
 
@@ -32,6 +32,9 @@ type Optimizer struct {
 	reorder func(*logical.Join, []*logical.Expr) logical.Relation
 	regroup func(*logical.Aggregate) *logical.Aggregate
 	steps   Steps
+
+	readers      readerConditions
+	findsReaders bool // This optimizer only fills readers, and its plan is discarded.
 }
 
 // New returns the optimizer for a query. expand replaces a node that no step computes with simpler ones, and returns nil for any other.
@@ -46,6 +49,7 @@ func (o *Optimizer) applies(rule Rule) bool { return !slices.Contains(o.disabled
 
 // Optimize applies the rules that change the tree. The others are applied while it is lowered to steps.
 func (o *Optimizer) Optimize(r logical.Relation) logical.Relation {
+	o.readers = o.findReaders(r)
 	o.findShared(r)
 	return o.pushDown(r, nil)
 }

@@ -16,6 +16,9 @@ import (
 
 // A sample has about sampleRows rows. In a columnar file, they come from the first maxParts parts of one row group,
 // because pages must be decompressed whole. In a text file, they are the first rows.
+//
+// A condition is tested on all rows of those parts if the file has no other row group. Such small tables are often
+// sorted, so a few runs of adjacent rows would miss its matches or have too many.
 const (
 	sampleRows = 4096
 	maxParts   = 32
@@ -137,8 +140,8 @@ func (f *file) eachRowGroup(used []bool, visit func(*vector.Bounds)) error {
 }
 
 // sample visits some rows from the row groups that are not excluded, and returns those groups' share of the file's rows.
-// excludes may be nil.
-func (f *file) sample(used []bool, excludes func(*vector.Bounds) bool, visit func(*vector.Batch)) (share float64, _ error) {
+// excludes may be nil. rowsIfSmall replaces sampleRows for a file with one row group.
+func (f *file) sample(used []bool, excludes func(*vector.Bounds) bool, rowsIfSmall int, visit func(*vector.Batch)) (share float64, _ error) {
 	if f.format().Columns == nil {
 		return 1, f.withFile(func(*os.File, int64) error {
 			return f.readText(used, func(b *vector.Batch, _ int) { visit(b) })
@@ -165,10 +168,14 @@ func (f *file) sample(used []bool, excludes func(*vector.Bounds) bool, visit fun
 		toSkip = candidates[len(candidates)/2]
 	}
 	skip := func(*vector.Bounds) bool { toSkip--; return toSkip >= 0 }
-	return 1 - excluded/max(all, 1), f.readColumns(used, skip, func(r format.ColumnReader) error { return sampleRowGroup(r, visit) })
+	rows := sampleRows
+	if groups == 1 {
+		rows = rowsIfSmall
+	}
+	return 1 - excluded/max(all, 1), f.readColumns(used, skip, func(r format.ColumnReader) error { return sampleRowGroup(r, rows, visit) })
 }
 
-func sampleRowGroup(r format.ColumnReader, visit func(*vector.Batch)) error {
+func sampleRowGroup(r format.ColumnReader, rows int, visit func(*vector.Batch)) error {
 	var b vector.Batch
 	for i, parts := 0, 1; i < parts; i++ {
 		part, err := r.Next()
@@ -178,7 +185,7 @@ func sampleRowGroup(r format.ColumnReader, visit func(*vector.Batch)) error {
 		if i == 0 {
 			parts = min(part.PartsSharingPages()+1, maxParts)
 		}
-		rejects, err := part.Fill(&b, 0, min(part.Rows(), sampleRows/parts))
+		rejects, err := part.Fill(&b, 0, min(part.Rows(), rows/parts))
 		if err == nil && len(rejects) == 0 && b.Len > 0 {
 			visit(&b)
 		}

@@ -85,7 +85,7 @@ func (s *Source) Distinct(field int) (_ float64, known bool) {
 		sampled float64
 	)
 	for _, f := range s.files {
-		_, err := f.sample(used, nil, func(b *vector.Batch) {
+		_, err := f.sample(used, nil, sampleRows, func(b *vector.Batch) {
 			sampled += float64(b.Len)
 			for _, hash := range slices.Compact(new(vector.Probe).Hash(b.Cols[field:field+1], b.Len)) {
 				runs[hash]++
@@ -171,7 +171,7 @@ func (s *Source) share(n *expr.Node, fields []plan.Field, used []bool) (_ float6
 	)
 	for _, f := range s.files {
 		var sampled, matched float64
-		share, err := f.sample(used, compiler.Excludes(n, true), func(b *vector.Batch) {
+		share, err := f.sample(used, compiler.Excludes(n, true), math.MaxInt, func(b *vector.Batch) {
 			sampled, matched = sampled+float64(b.Len), matched+float64(len(test(&scope, scope.Begin(b))))
 		})
 		if err != nil {

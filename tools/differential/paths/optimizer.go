@@ -58,6 +58,10 @@ var ruleProbes = map[rules.Rule]*probe{
 		name: "top ranks", applies: isComparable,
 		sql: "SELECT id, id AS v FROM t QUALIFY rank() OVER (PARTITION BY id % 2 ORDER BY t.v DESC) <= 2",
 	},
+	rules.FilterSharedResults: {
+		name: "two readers", applies: hasTextForm,
+		sql: "WITH g AS (SELECT v, min(id) AS id FROM t GROUP BY v) SELECT a.id * 100 + coalesce(b.id, 0) AS id, b.v FROM g a LEFT JOIN g b ON b.v IS NULL AND b.id > 1 WHERE a.v = $constant",
+	},
 	rules.ExtractMembers: {
 		name: "late part", applies: (*dataType).nested,
 		sql: "SELECT id, $part AS v FROM (FROM t ORDER BY id) t",
