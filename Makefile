@@ -326,6 +326,7 @@ check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules edit
 	@if git grep -n -E '^//go:build.*!' -- '*.go'; then echo "these files have negated build constraints, so they are not checked"; exit 1; fi
 	@echo "== vet"; go vet $(ALLTAGS) ./...
 	@cd examples/flights && go vet ./...
+	@cd tools/kernels && go vet ./...
 	@echo "== staticcheck"; staticcheck $(ALLTAGS) ./...
 	@echo "== JavaScript types"; tools/typecheck/node_modules/.bin/tsc -p tools/typecheck
 	@tools/typecheck/node_modules/.bin/tsc -p tools/typecheck/vscode.json
@@ -349,12 +350,15 @@ check-python: build/python build/dbt ## format, lint and type-check the Python c
 	build/python/bin/mypy --config-file tools/typecheck/pyproject.toml $(PYTHON_SOURCES)
 	MYPYPATH=clients/dbt build/python/bin/mypy --config-file tools/typecheck/pyproject.toml --python-executable build/dbt/bin/python --explicit-package-bases clients/dbt
 
+KERNELS := pipeline/vector/kernel/avx2_amd64
+
 .PHONY: generated
 generated: generate ## regenerate code and compare it with the committed files
-	@git diff --exit-code -- api || { echo "generated code differs: commit the output of 'make generate'"; exit 1; }
+	@git diff --exit-code -- api $(KERNELS).* || { echo "generated code differs: commit the output of 'make generate'"; exit 1; }
 
 .PHONY: generate
 generate: build/bin/buf build/bin/protoc-gen-go build/bin/protoc-gen-go-grpc build/bin/protoc-gen-grpc-gateway build/bin/protoc-gen-openapiv2 ## regenerate code
+	cd tools/kernels && go run . -pkg kernel -out ../../$(KERNELS).s -stubs ../../$(KERNELS).go
 	go run ./tools/protodeps build
 	buf lint
 	buf generate

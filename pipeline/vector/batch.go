@@ -2,6 +2,7 @@ package vector
 
 import (
 	"math"
+	"slices"
 	"sync/atomic"
 
 	"github.com/runink/runink/sdk"
@@ -258,16 +259,22 @@ func Rows(n int) []int32 {
 // Without returns the elements of rows that are not in subset. Both lists must be ascending, and rows must contain
 // every element of subset.
 func Without(dst, rows, subset []int32) []int32 {
-	dst = Sized(dst, len(rows)+1)
-	n, k := 0, 0
-	for i, row := range rows {
-		if k == len(subset) {
-			n += copy(dst[n:], rows[i:])
-			break
+	// Marking is three times as fast as merging the lists, in which each step must wait for the previous one.
+	const window = 4096
+	dst = Sized(dst, len(rows))
+	n := 0
+	for len(rows) > 0 {
+		var inSubset [window]uint8
+		first := rows[0]
+		for ; len(subset) > 0 && subset[0]-first < window; subset = subset[1:] {
+			inSubset[uint32(subset[0]-first)%window] = 1
 		}
-		inSubset := Bit(subset[k] == row)
-		dst[n] = row
-		n, k = n+1-inSubset, k+inSubset
+		end, _ := slices.BinarySearch(rows, first+window)
+		for _, row := range rows[:end] {
+			dst[n] = row
+			n += 1 - int(inSubset[uint32(row-first)%window])
+		}
+		rows = rows[end:]
 	}
 	return dst[:n]
 }

@@ -22,13 +22,29 @@ type Deferred struct {
 	Nested *Nested
 	Slots  []int32
 
-	// Pending is set while the page has not been read, and the fields above are not. It fills the vector; see Vector.Fetch.
-	Pending func()
-	// Select, if set, decodes only some ascending records of a pending column into dst. That pays off for up to MaxSelected.
-	Select      func(dst *Vector, records []int32)
-	MaxSelected int
+	// Pending is set while the page has not been read, and the fields above are not; see Vector.Fetch.
+	Pending Pending
+	Place   Place
 
 	indexBuffer []int32
+}
+
+// Pending decodes the columns of a file on demand. It reports a failure by a panic with a *FetchError.
+type Pending interface {
+	// FillAll sets out to all records.
+	FillAll(out *Vector, at Place)
+}
+
+// Selector is a Pending that can decode single records.
+type Selector interface {
+	// FillSelected sets dst to some ascending records, of which there are at most Place.MaxSelected.
+	FillSelected(dst *Vector, at Place, records []int32)
+}
+
+// Place locates the records of a pending column.
+type Place struct {
+	Column, From, To int
+	MaxSelected      int // for a Selector: decoding more records one by one would cost more than decoding all
 }
 
 // FetchError is the value of a panic that reports a deferred column as unreadable. Loading returns no error, because
@@ -43,7 +59,7 @@ func (v *Vector) Fetch() *Deferred {
 	if v.Deferred == nil || v.Deferred.Pending == nil {
 		return v.Deferred
 	}
-	if v.Deferred.Pending(); v.Deferred == nil { // batches that share the vector still index it by record
+	if v.Deferred.Pending.FillAll(v, v.Deferred.Place); v.Deferred == nil { // batches that share the vector still index it by record
 		v.Defer(v.Kind, Deferred{Words: v.N, Hi: v.Hi, Null: v.Null}, v.Data)
 	}
 	return v.Deferred
@@ -51,7 +67,7 @@ func (v *Vector) Fetch() *Deferred {
 
 // Selects reports whether so few records of the column are loaded without fetching all of them.
 func (v *Vector) Selects(records int) bool {
-	return v.Deferred != nil && v.Deferred.Select != nil && records <= v.Deferred.MaxSelected
+	return v.Deferred != nil && records > 0 && records <= v.Deferred.Place.MaxSelected
 }
 
 // Dictionary returns the deferred form of a column if it has Codes, or else nil. It also returns nil if the given number
@@ -107,8 +123,8 @@ func (v *Vector) Entries(src *Vector) { v.gatherDeferred(src, nil, nil) }
 // Load sets the vector to the values of the given records in the deferred column src, or of all records if records
 // is nil.
 func (v *Vector) Load(src *Vector, records []int32) {
-	if len(records) > 0 && src.Selects(len(records)) && slices.IsSorted(records) {
-		src.Deferred.Select(v, records)
+	if src.Selects(len(records)) && slices.IsSorted(records) {
+		src.Deferred.Pending.(Selector).FillSelected(v, src.Deferred.Place, records)
 		return
 	}
 	switch d := src.Fetch(); {

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"bytes"
 	"math/big"
 	"time"
 
@@ -144,20 +145,23 @@ func (r *result[T]) end(s *Scope, rows []int32) *vector.Vector {
 }
 
 // nonNullRows returns the subset of rows that are not null. The result may alias buf.
-func nonNullRows(buf *[2][]int32, v *vector.Vector, rows []int32) []int32 {
+func nonNullRows(buf *[]int32, v *vector.Vector, rows []int32) []int32 {
 	if len(v.Null) == 0 {
 		return rows
 	}
-	buf[0] = selectNulls(buf[0], v, rows)
-	buf[1] = vector.Without(buf[1], rows, buf[0])
-	return buf[1]
+	*buf = v.NonNull(*buf, rows)
+	return *buf
 }
 
 func passNulls(out, src *vector.Vector) *vector.Vector {
-	for i, null := range src.Null {
-		if null {
-			out.SetNull(i)
+	nulls := vector.Cast[byte](src.Null)
+	for i := 0; i < len(nulls); i++ {
+		next := bytes.IndexByte(nulls[i:], 1)
+		if next < 0 {
+			break
 		}
+		i += next
+		out.SetNull(i)
 	}
 	return out
 }
@@ -166,7 +170,7 @@ func passNulls(out, src *vector.Vector) *vector.Vector {
 //
 //go:noinline
 func lift1[A, R any](a Value, kind vector.Kind, f func(*error, A) R, propagateNulls bool) Value {
-	var buf [2][]int32
+	var buf []int32
 	first, r := argumentOf[A](a), &result[R]{kind: kind}
 	return func(s *Scope, rows []int32) *vector.Vector {
 		v, x := first(s, rows)
@@ -219,7 +223,7 @@ func lift3[A, B, C, R any](a, b, c Value, kind vector.Kind, f func(*error, A, B,
 //go:noinline
 func liftOptional[A, B, R any](a, b Value, kind vector.Kind, f func(A, B) (R, bool)) Value {
 	var (
-		buf      [2][]int32
+		buf      []int32
 		nullRows []int32
 	)
 	first, second, r := argumentOf[A](a), argumentOf[B](b), &result[R]{kind: kind}

@@ -40,7 +40,7 @@ func (c *Compiler) sqlCall(n *expr.Node) Value {
 
 func applyFunc(f *sqlfn.Func, kind vector.Kind, args []Value) Value {
 	call := &sqlfn.Call{Args: make([]*vector.Vector, len(args))}
-	buffers := make([][2][]int32, len(args))
+	buffers := make([][]int32, len(args))
 	return func(s *Scope, rows []int32) *vector.Vector {
 		call.Out.Reset(kind, s.batch.Len)
 		clear(call.Out.N)

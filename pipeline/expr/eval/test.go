@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/pipeline/vector/kernel"
 )
 
 // The loops in this file are branchless: they write every row to the result and advance the length only if the row
@@ -33,8 +34,11 @@ func (c *Compiler) test(n *expr.Node) Test {
 		a := c.Test(n.Args[0])
 		return func(s *Scope, rows []int32) []int32 {
 			trueRows := a(s, rows)
-			if len(trueRows) == 0 {
+			switch len(trueRows) {
+			case 0:
 				return rows
+			case len(rows):
+				return rows[:0]
 			}
 			out = vector.Without(out, rows, trueRows)
 			return out
@@ -176,6 +180,9 @@ func compareWord(dst []int32, op expr.Op, words []int64, rows []int32, c int64) 
 // selectRange returns the rows whose word is between low and high, inclusive. The range may wrap around.
 func selectRange(dst []int32, words []int64, rows []int32, low, high int64) []int32 {
 	dst = vector.Sized(dst, len(rows))
+	if n := len(rows); n > 0 && int(rows[n-1]) == n-1 { // Rows ascend, so these are all of the first n.
+		return kernel.SelectRange(dst, words[:n], low, high)
+	}
 	n, width := 0, uint64(high-low)
 	for _, i := range rows {
 		dst[n] = i

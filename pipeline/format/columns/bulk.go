@@ -1,11 +1,11 @@
 package columns
 
 import (
-	"encoding/binary"
 	"math"
 	"sync"
 
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/pipeline/vector/kernel"
 )
 
 // isPlain reports whether the values and nulls of a page can be used without checking each one.
@@ -81,30 +81,10 @@ func (w *filler) codes(pages []*Page, rows, nullCode int) []int32 {
 		out := codes[from-w.base : to-w.base]
 		n := copy(out, pg.Index[pg.valuesBefore(from-pg.From):pg.valuesBefore(to-pg.From)])
 		if n < len(out) {
-			spread(out, n, pg.Present[from-pg.From:], int32(nullCode))
+			kernel.SpreadCodes(out, n, pg.Present[from-pg.From:], int32(nullCode))
 		}
 	}
 	return codes
-}
-
-// spread moves the first n values to the rows that are present, and sets the other rows to null. Some row must be
-// absent.
-func spread[T int32 | int64](values []T, n int, present []byte, null T) {
-	const eightPresent = 0x0101010101010101
-	for end := len(values); end > n; {
-		if end >= 8 && binary.LittleEndian.Uint64(present[end-8:]) == eightPresent {
-			end, n = end-8, n-8
-			block := [8]T(values[n:])
-			*(*[8]T)(values[end:]) = block
-			continue
-		}
-		for stop := max(end-8, 0); end > stop; { // without branches, because nulls are unpredictable
-			end--
-			bit := vector.Bit(present[end] == 1)
-			n -= bit
-			values[end] = null ^ (values[n]^null)&-T(bit)
-		}
-	}
 }
 
 // tryBulkFill fills rows [from, to) from a page without checking each value. It returns false if the values need
@@ -126,15 +106,23 @@ func (w *filler) tryBulkFill(pg *Page, from, to int) bool {
 	}
 	if n < len(out) {
 		present := pg.Present[from-pg.From : to-pg.From]
-		spread(out, n, present, 0)
+		kernel.SpreadWords(out, n, present)
 		w.out.Null = vector.Grown(w.out.Null, w.out.Len())
-		nulls := w.out.Null[from-w.base:][:len(present)]
-		for i, p := range present {
-			nulls[i] = p != 1
-		}
+		setNulls(w.out.Null[from-w.base:], present)
 	}
 	w.column.Kind.splitTimes(w.out, from-w.base, to-w.base)
 	return true
+}
+
+func setNulls(nulls []bool, present []byte) {
+	const eightOnes = 0x0101010101010101
+	blocks, out := vector.Cast[uint64](present), vector.Cast[uint64](nulls)
+	for i, block := range blocks {
+		out[i] = block ^ eightOnes
+	}
+	for i := 8 * len(blocks); i < len(present); i++ {
+		nulls[i] = present[i] == 0
+	}
 }
 
 // copyWords fills out with consecutive values of a page, starting at first. Strings become spans of v.Data.

@@ -11,16 +11,24 @@ const selectionCost = 8
 // deferColumn makes out read the rows [from, to) of a column when a step needs them.
 func (p *Rows) deferColumn(out *vector.Vector, column, from, to int) {
 	c := p.Columns[column]
-	d := vector.Deferred{Pending: func() { panicIfFailed(p.fillLate(out, column, from, to)) }}
+	at := vector.Place{Column: column, From: from, To: to}
 	if p.Select != nil && c.Form.Width() > 0 {
-		d.MaxSelected = (to - from) / selectionCost
-		d.Select = func(dst *vector.Vector, records []int32) {
-			if panicIfFailed(p.fillSelected(dst, column, from, records)); len(p.rejects) > 0 {
-				d.Pending() // It reports the row.
-			}
-		}
+		at.MaxSelected = (to - from) / selectionCost
 	}
-	out.Defer(c.vectorType.Kind, d, nil)
+	out.Defer(c.vectorType.Kind, vector.Deferred{Pending: p, Place: at}, nil)
+}
+
+// FillAll implements vector.Pending.
+func (p *Rows) FillAll(out *vector.Vector, at vector.Place) {
+	panicIfFailed(p.fillLate(out, at.Column, at.From, at.To))
+}
+
+// FillSelected implements vector.Selector.
+func (p *Rows) FillSelected(dst *vector.Vector, at vector.Place, records []int32) {
+	panicIfFailed(p.fillSelected(dst, at.Column, at.From, records))
+	if len(p.rejects) > 0 {
+		p.FillAll(&p.selected, at) // It reports the row with its number in the file.
+	}
 }
 
 func panicIfFailed(err error) {

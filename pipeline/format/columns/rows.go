@@ -36,11 +36,8 @@ type Page struct {
 
 // valuesBefore returns the position of the first value that is not in the page's first rows.
 func (p *Page) valuesBefore(rows int) int {
-	switch {
-	case p.Present == nil:
+	if p.Present == nil {
 		return p.FirstValue + rows
-	case rows == len(p.Present) && p.Index != nil:
-		return len(p.Index)
 	}
 	return p.FirstValue + bytes.Count(p.Present[:rows], []byte{1})
 }

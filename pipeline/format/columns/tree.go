@@ -99,10 +99,13 @@ func (l *Leaf) Finish(slots int, nulls []bool) {
 		}
 		l.present, l.page.Present = present, present
 	}
-	l.vector.Defer(l.column.vectorType.Kind, vector.Deferred{Pending: func() {
-		w := filler{column: &l.column, part: &Rows{}, out: &l.vector}
-		w.fill([]*Page{&l.page}, slots)
-	}}, nil)
+	l.vector.Defer(l.column.vectorType.Kind, vector.Deferred{Pending: l, Place: vector.Place{To: slots}}, nil)
+}
+
+// FillAll implements vector.Pending.
+func (l *Leaf) FillAll(out *vector.Vector, at vector.Place) {
+	w := filler{column: &l.column, part: &Rows{}, out: out}
+	w.fill([]*Page{&l.page}, at.To)
 }
 
 // Column implements vector.Leaf.

@@ -1,6 +1,7 @@
 package parquet
 
 import (
+	"encoding/binary"
 	"slices"
 	"sort"
 
@@ -29,8 +30,11 @@ func (c *codeRuns) parse(data []byte, width, count int) error {
 	}
 	c.data = slices.Grow(data, bitpack.PaddingInt32)
 	c.width = width
-	c.runs = c.runs[:0]
+	runs := c.runs[:0]
 	for r := (runReader{data: data, width: width, remaining: count}); r.remaining > 0; {
+		if runs = r.appendShortRuns(runs, count); r.remaining == 0 {
+			break
+		}
 		found := codeRun{first: int32(count - r.remaining), offset: -1}
 		x, err := r.next()
 		if err != nil {
@@ -39,12 +43,32 @@ func (c *codeRuns) parse(data []byte, width, count int) error {
 		if found.value = int32(x.value); x.isPacked {
 			found.offset = int32(x.offset)
 		}
-		if x.count > 0 {
-			c.runs = append(c.runs, found)
-		}
+		runs = append(runs, found)
 	}
-	c.runs = append(c.runs, codeRun{first: int32(count)})
+	c.runs = append(runs, codeRun{first: int32(count)})
 	return nil
+}
+
+// appendShortRuns takes the runs whose header is one byte, until it comes near the end of the data or of the count codes.
+// A clustered column has such a run for every few rows, and this loop is several times as fast as next.
+func (r *runReader) appendShortRuns(runs []codeRun, count int) []codeRun {
+	const longestRun = 8 * 63
+	data, offset, remaining, width := r.data, r.offset, r.remaining, r.width
+	mask, valueSize := uint32(1<<width-1), (width+7)/8
+	for width > 0 && remaining > longestRun && offset+1+63*32 < len(data) && data[offset] < 0x80 {
+		length := int(data[offset] >> 1)
+		found := codeRun{first: int32(count - remaining), offset: -1}
+		if data[offset]&1 == 0 {
+			found.value = int32(binary.LittleEndian.Uint32(data[offset+1:]) & mask)
+			offset, remaining = offset+1+valueSize, remaining-length
+		} else {
+			found.offset = int32(offset + 1)
+			offset, remaining = offset+1+length*width, remaining-8*length
+		}
+		runs = append(runs, found)
+	}
+	r.offset, r.remaining = offset, remaining
+	return runs
 }
 
 // runOf returns the index of the run that has the code at a position.
@@ -57,9 +81,13 @@ func (c *codeRuns) decode(dst []int32, position int) {
 	for i := c.runOf(position); len(dst) > 0; i++ {
 		x := c.runs[i]
 		n := min(int(c.runs[i+1].first)-position, len(dst))
-		if x.offset < 0 {
-			repeat(dst[:n], x.value)
-		} else {
+		switch v := x.value; {
+		case x.offset < 0 && n <= 16 && len(dst) >= 16: // Later runs overwrite the excess, which costs less than a loop.
+			pair := uint64(uint32(v)) * (1<<32 + 1)
+			*(*[8]uint64)(vector.Cast[uint64](dst[:16])) = [8]uint64{pair, pair, pair, pair, pair, pair, pair, pair}
+		case x.offset < 0:
+			repeat(dst[:n], v)
+		default:
 			c.unpack(dst[:n], c.data[x.offset:cap(c.data)], position-int(x.first))
 		}
 		dst, position = dst[n:], position+n
@@ -92,17 +120,4 @@ func (c *codeRuns) lookUp(positions []int32) {
 			positions[k] = int32(packedValue(c.data[x.offset:], c.width, int(position-x.first)))
 		}
 	}
-}
-
-// allInRange reports whether all indexes are in [0, n). It checks two indexes per 64-bit word, by adding an offset
-// that sets the top bit of any index that is too large.
-func allInRange(index []int32, n int) bool {
-	const topBits = 1<<63 | 1<<31
-	offset, found := uint64(1<<31-n)*(1<<32+1), uint64(0)
-	blocks := vector.Cast[[4]uint64](index)
-	for i := range blocks {
-		b := &blocks[i]
-		found |= b[0] | b[1] | b[2] | b[3] | (b[0] + offset) | (b[1] + offset) | (b[2] + offset) | (b[3] + offset)
-	}
-	return found&topBits == 0 && !slices.ContainsFunc(index[8*len(blocks):], func(i int32) bool { return i < 0 || int(i) >= n })
 }

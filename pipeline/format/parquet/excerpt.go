@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/pipeline/vector/kernel"
 )
 
 // excerpt holds some decoded rows of a page. Unlike a whole page, it fits in the CPU's cache, and its worker needs no lock.
@@ -85,7 +86,7 @@ func (e *excerpt) findValues(p *page, rows []int32, offset int) {
 }
 
 func (e *excerpt) useCodes(p *page) error {
-	if !allInRange(e.codes, p.dictLen) {
+	if len(e.codes) > 0 && int(kernel.MaxCode(e.codes)) >= p.dictLen {
 		return fmt.Errorf("index out of range for a dictionary of %d values", p.dictLen)
 	}
 	if e.Index = e.codes; e.Index == nil { // A nil Index would mean that the values are in row order.

@@ -42,6 +42,7 @@ func TestRuns(t *testing.T) {
 func FuzzExcerpts(f *testing.F) {
 	f.Add([]byte{6, 1, 5, 0xa5, 0x3c, 200, 1, 0, 3, 0xff}, []byte{6, 5, 7, 0x88, 0xc6, 0xfa, 1, 2, 3, 4, 5, 6, 100, 2}, uint8(3), uint16(127), uint16(5), uint16(3))
 	f.Add([]byte{0x90, 3, 1}, slices.Concat([]byte{51}, bytes.Repeat([]byte{0x35, 0xa7, 0x0e}, 70)), uint8(7), uint16(200), uint16(67), uint16(9))
+	f.Add([]byte{0xa0, 0x9c, 1, 1}, bytes.Repeat([]byte{18, 5, 0, 1, 3, 1, 2, 3, 4, 5, 6, 40, 63}, 400), uint8(6), uint16(10000), uint16(4099), uint16(6))
 	f.Fuzz(func(t *testing.T, levels, data []byte, width uint8, rows, from, step uint16) {
 		present, err := decodeRuns(nil, levels, 1, int(rows))
 		if err != nil || from >= rows {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/vector/kernel"
 )
 
 // kind describes the pipeline type of a file column and how its values are stored.
@@ -72,7 +73,7 @@ func scalarKind(c *parquet.Column) (kind, error) {
 	case *pqformat.UUIDType:
 		return binaryStringKind(plan.UUID, formatFixed(16, columns.AppendUUID)), nil
 	case *pqformat.IntType:
-		name, widen := "int", widenSigned
+		name, widen := "int", kernel.Widen
 		if !t.IsSigned {
 			name, widen = "uint", widenUnsigned
 		}
@@ -84,7 +85,7 @@ func scalarKind(c *parquet.Column) (kind, error) {
 	case *pqformat.DecimalType:
 		k := columns.DecimalKind(int(t.Precision), int(t.Scale))
 		if physical == parquet.Int32 && k.Type != "string" {
-			return widenedKind(k, widenSigned), nil
+			return widenedKind(k, kernel.Widen), nil
 		}
 		return kind{Kind: k, load: decimalLoader(physical, k, int(t.Scale))}, nil
 	case *pqformat.DateType:
@@ -113,7 +114,7 @@ func scalarKind(c *parquet.Column) (kind, error) {
 	case parquet.Boolean:
 		return newKind("bool", loadBools), nil
 	case parquet.Int32:
-		return widenedKind(columns.KindOf("int32"), widenSigned), nil
+		return widenedKind(columns.KindOf("int32"), kernel.Widen), nil
 	case parquet.Int64:
 		return newKind("int64", load64), nil
 	case parquet.Int96: // used only for timestamps
@@ -164,7 +165,7 @@ func timeOfDayLoader(physical parquet.Kind, unit time.Duration) func(encoding.Va
 	return func(v encoding.Values, count int) columns.Values {
 		in := columns.Values{}
 		if physical == parquet.Int32 {
-			in = widener(widenSigned).load(v, count)
+			in = widener(kernel.Widen).load(v, count)
 		} else {
 			in.N = append(in.N, asUint64s(v)...)
 		}

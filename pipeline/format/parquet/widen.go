@@ -24,12 +24,6 @@ func (widen widener) load(v encoding.Values, _ int) columns.Values {
 	return columns.Values{N: dst}
 }
 
-func widenSigned(dst []uint64, src []int32) {
-	for i, x := range src[:len(dst)] {
-		dst[i] = uint64(int64(x))
-	}
-}
-
 func widenUnsigned(dst []uint64, src []int32) {
 	for i, x := range src[:len(dst)] {
 		dst[i] = uint64(uint32(x))
