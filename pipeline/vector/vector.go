@@ -327,8 +327,12 @@ func (v *Vector) Repeat(src *Vector, n int) {
 }
 
 func fill[T any](s []T, x T) []T {
-	for i := range s {
+	const byHand = 64 // Beyond these, copying is faster.
+	for i := range s[:min(len(s), byHand)] {
 		s[i] = x
+	}
+	for n := byHand; n < len(s); {
+		n += copy(s[n:], s[:n])
 	}
 	return s
 }

@@ -18,6 +18,24 @@ func choose(kind vector.Kind, condition Test, a, b Value) Value {
 	}
 }
 
+// chooseOrConstant is choose for a constant b that is not text, as in sum(CASE WHEN … THEN x END). It need not find the
+// rows of b.
+func chooseOrConstant(condition Test, a, b Value) Value {
+	var m merger
+	return func(s *Scope, rows []int32) *vector.Vector {
+		trueRows := condition(s, rows)
+		switch len(trueRows) {
+		case 0:
+			return b(s, rows)
+		case len(rows):
+			return a(s, rows)
+		}
+		m.out.Repeat(b(s, rows), s.batch.Len)
+		m.take(a(s, trueRows), trueRows)
+		return &m.out
+	}
+}
+
 // orElse evaluates `a ?? b`.
 func orElse(kind vector.Kind, a, b Value) Value {
 	var (
@@ -50,7 +68,7 @@ func (m *merger) merge(s *Scope, kind vector.Kind, a *vector.Vector, aRows []int
 }
 
 func (m *merger) take(src *vector.Vector, rows []int32) {
-	if m.out.Kind == vector.Text || len(src.Hi) > 0 {
+	if m.out.Kind == vector.Text || len(src.Hi)+len(m.out.Hi) > 0 {
 		for _, i := range rows {
 			m.out.Set(int(i), src, int(i))
 		}
@@ -59,10 +77,10 @@ func (m *merger) take(src *vector.Vector, rows []int32) {
 	for _, i := range rows {
 		m.out.N[i] = src.N[i]
 	}
-	if len(src.Null) > 0 {
+	if len(src.Null)+len(m.out.Null) > 0 {
 		m.out.Null = vector.Grown(m.out.Null, m.out.Len())
 		for _, i := range rows {
-			m.out.Null[i] = src.Null[i]
+			m.out.Null[i] = src.IsNull(int(i))
 		}
 	}
 }

@@ -117,6 +117,9 @@ func (c *Compiler) value(n *expr.Node, allowNull bool) Value {
 		null := &vector.Vector{Kind: kindOf(n), N: []int64{0}, Null: []bool{true}}
 		return rejectNulls(broadcast(null), allowNull, "the value")
 	case expr.OpIf:
+		if otherwise := n.Args[2]; kindOf(n) != vector.Text && (otherwise.Op == expr.OpConst || otherwise.Op == expr.OpNull && allowNull) {
+			return chooseOrConstant(c.Test(n.Args[0]), c.Value(n.Args[1], allowNull), c.Value(otherwise, allowNull))
+		}
 		return choose(kindOf(n), c.Test(n.Args[0]), c.Value(n.Args[1], allowNull), c.Value(n.Args[2], allowNull))
 	case expr.OpElse:
 		return orElse(kindOf(n), c.Value(n.Args[0], true), c.Value(n.Args[1], allowNull))

@@ -31,6 +31,9 @@ func (c *Compiler) test(n *expr.Node) Test {
 	var out []int32
 	switch n.Op {
 	case expr.OpNot:
+		if operand := n.Args[0]; operand.Op == expr.OpIsNull && operand.Args[0].Op == expr.OpField && kindOf(operand.Args[0]) != vector.Text {
+			return notNull(c.Value(operand.Args[0], true))
+		}
 		a := c.Test(n.Args[0])
 		return func(s *Scope, rows []int32) []int32 {
 			trueRows := a(s, rows)
@@ -82,6 +85,12 @@ func (c *Compiler) test(n *expr.Node) Test {
 		out = selectRange(out, a(s, rows).N, rows, 1, 1)
 		return out
 	}
+}
+
+// notNull guards each comparison of a nullable column, so it takes one pass instead of the two of a negation.
+func notNull(value Value) Test {
+	var out []int32
+	return func(s *Scope, rows []int32) []int32 { return nonNullRows(&out, value(s, rows), rows) }
 }
 
 // anyOf returns the disjunction of tests. Each test sees only the rows that the earlier tests did not match.

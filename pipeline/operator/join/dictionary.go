@@ -1,32 +1,82 @@
 package join
 
 import (
+	"sync"
+	"sync/atomic"
+
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
 )
 
-// maxDictionaryRows is the size of the largest right side whose text columns are passed on as dictionaries.
-const maxDictionaryRows = 1 << 16
+// maxDictionaryEntries is the size of the largest dictionary that a text column of the right side is passed on as.
+const maxDictionaryEntries = 1 << 16
 
 // pickRight sets column i of the result to the given rows of a right column. Text stays dictionary-encoded if it can,
-// with the row numbers as codes, so that a later step can group or test it without reading the strings.
+// so that a later step can group or test it without reading the strings.
 func (p *prober) pickRight(i int, right *vector.Batch, column int, rows []int32) {
 	out, v := p.result.Own(i), right.Cols[column]
 	// The column identifies the dictionary, so it must not be reused for other rows, as it is on disk and in a stream.
-	if v.Kind == vector.Text && right == &p.rows && right.Len <= maxDictionaryRows && p.Plan.Stream == nil {
-		if codes := codesByRecord(out, p.result.Index, rows); codes != nil {
-			out.Defer(vector.Text, vector.Deferred{Words: v.N, Null: v.Null, Codes: codes, Dictionary: v}, v.Data)
+	if v.Kind == vector.Text && right == &p.rows && p.Plan.Stream == nil {
+		entries, codes := v, rows
+		if t := &p.texts[column]; t.isWorthUsing(v, len(rows)) {
+			entries, codes = t.values, vector.Gather(out.IndexBuffer(len(rows)), t.codes, rows)
+		}
+		if entries.Len() <= maxDictionaryEntries && p.deferText(out, entries, codes) {
 			return
 		}
 	}
 	out.Pick(v, rows)
 }
 
+func (p *prober) deferText(out, entries *vector.Vector, codes []int32) bool {
+	if len(p.result.Index) > 0 {
+		p.codes = append(p.codes[:0], codes...) // They may be in the buffer that codesByRecord fills.
+		codes = codesByRecord(out, p.result.Index, p.codes)
+	}
+	if codes != nil {
+		out.Defer(vector.Text, vector.Deferred{Words: entries.N, Null: entries.Null, Codes: codes, Dictionary: entries}, entries.Data)
+	}
+	return codes != nil
+}
+
+// distinctTexts numbers the values of a text column of the right side. A dimension's attributes have far fewer values
+// than rows, so later steps then need only small tables. Workers may use it concurrently.
+type distinctTexts struct {
+	picked atomic.Int64
+	once   sync.Once
+	values *vector.Vector // nil if there are too many
+	codes  []int32        // by row
+}
+
+// isWorthUsing counts the rows that are picked from v, and numbers its values once that costs little in comparison.
+func (t *distinctTexts) isWorthUsing(v *vector.Vector, rows int) bool {
+	if t.picked.Add(int64(rows)) < 2*int64(v.Len()) {
+		return false
+	}
+	t.once.Do(func() { t.number(v) })
+	return t.values != nil
+}
+
+func (t *distinctTexts) number(v *vector.Vector) {
+	var (
+		table vector.KeyTable
+		probe vector.Probe
+		chunk vector.Vector
+	)
+	for from := 0; from < v.Len(); from += keysPerChunk {
+		chunk.Slice(v, from, min(from+keysPerChunk, v.Len()))
+		numbers, _ := table.Add(&probe, []*vector.Vector{&chunk}, chunk.Len())
+		if table.Len() > min(v.Len()/2, maxDictionaryEntries) {
+			t.codes = nil
+			return
+		}
+		t.codes = append(t.codes, numbers...)
+	}
+	t.values = table.Keys.Cols[0]
+}
+
 // codesByRecord returns nil unless each row has a record of its own.
 func codesByRecord(out *vector.Vector, records, rows []int32) []int32 {
-	if len(records) == 0 {
-		return rows
-	}
 	codes, previous := out.IndexBuffer(int(records[len(records)-1])+1), int32(-1)
 	for i, record := range records {
 		if record <= previous || int(record) >= len(codes) {

@@ -26,6 +26,7 @@ type prober struct {
 	lefts, rights []int32 // row indexes of the current pairs
 	spare         [2][]int32
 	unmatchedRows []int32
+	codes         []int32
 	closest       []int32
 	rowErrs       []error // error per stream row; empty if no row failed
 	result        vector.Batch

@@ -36,7 +36,8 @@ type buildSide struct {
 	// After Seal, either rows and index are set (in memory) or disk is set.
 	rows     vector.Batch
 	index    index
-	ranges   *rangeIndex // nil if every row with an equal key is tested
+	texts    []distinctTexts // by column of rows
+	ranges   *rangeIndex     // nil if every row with an equal key is tested
 	reserved int64
 	disk     *diskJoin
 
@@ -187,7 +188,7 @@ func (j *Join) Seal(ctx context.Context) error {
 			used.Cols[i] = v
 		}
 	}
-	j.rows = used
+	j.rows, j.texts = used, make([]distinctTexts, len(used.Cols))
 	return j.store.Close()
 }
 
@@ -305,6 +306,7 @@ func (j *Join) Close() error {
 		err = errors.Join(err, j.unmatched.Close())
 	}
 	j.account.Release(j.reserved)
+	j.texts = nil
 	j.rows, j.index, j.reserved, j.partitions.Blocks = vector.Batch{}, index{}, 0, [spill.Fanout][]spill.Block{}
 	return err
 }
