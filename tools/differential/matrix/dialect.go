@@ -69,7 +69,7 @@ func (f failure) excuseInPostgres() exceptions.Exception {
 }
 
 func (f failure) isAlikeInBothDialects() bool {
-	hasStructOfNulls := strings.Contains(f.query, "NULL}") && f.is("op_null|op_case")
+	hasStructOfNulls := strings.Contains(f.query, "NULL}") && f.is("op_null|op_case|op_in")
 	isInexact := matches(`\b(pow|power|exp|ln|log|log10|sqrt|degrees|stddev\w*|var\w*)\(| \^ `, f.query) && (f.meaning.typ == "DECIMAL" || strings.HasSuffix(f.types[0], "()"))
 	indexesScalar := f.is("json_arrow") && f.got.isNull() && !matches(`'[[{]`, f.query)
 	hasOtherScale := f.meaning.typ == "DECIMAL" && f.is("op_divide|op_multiply|avg|quotient_of_sum") && f.differsByAtMost(max(lastDigit(f.got.typ), lastDigitOf(f.meaning)))

@@ -208,8 +208,17 @@ func (s *scenario) stepLine(j *job, program string) string {
 	if options["unbuffered"] != "" && program == printEnvironment { // Slurm would cut the lines at random places.
 		program = fmt.Sprintf(`/bin/sh -c '/usr/bin/env | /bin/sed "s/^/$SLURM_PROCID: /" >%s/env.$SLURM_PROCID' && /bin/cat %[1]s/env.* && /bin/rm %[1]s/env.*`, s.dir())
 	}
+	if kills := options["kill-on-bad-exit"]; program == failingTask && (kills == "-" || kills == "1") {
+		program = oneFailingTask
+	}
 	return "srun " + strings.Join(append(s.spell("srun", options), program), " ")
 }
+
+const (
+	failingTask = `/bin/sh -c 'exit 4'`
+	// oneFailingTask leaves the other tasks to be killed, as they otherwise are only if they are slow.
+	oneFailingTask = `/bin/sh -c '[ $SLURM_PROCID = 0 ] && exit 4; exec /bin/sleep 1000'`
+)
 
 func inside(key, line string) string {
 	return fmt.Sprintf("inside %s '%s'", scriptName(key), strings.ReplaceAll(line, "'", `'\''`))
@@ -220,7 +229,7 @@ func (s *scenario) runStep() {
 	if j == nil || j.steps > 0 {
 		return
 	}
-	line := s.stepLine(j, pick(s, printEnvironment, printEnvironment, "/bin/sh -c 'exit 4'"))
+	line := s.stepLine(j, pick(s, printEnvironment, printEnvironment, failingTask))
 	j.history = append(j.history, line)
 	succeeded := s.once(command{class: "step", line: inside(key, line), parse: parseEnvironment, job: j})
 	if succeeded == 1 || succeeded == 0 && j.has(stuckStep) {
