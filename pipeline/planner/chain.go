@@ -89,6 +89,10 @@ func (m ColumnMap) Bounds(b *vector.Bounds) *vector.Bounds {
 		if out.Nulls[i] = true; from >= 0 {
 			out.Cols[i], out.Nulls[i] = b.Cols[from], b.Nulls[from]
 		}
+		if from >= 0 && len(b.Sets) > 0 {
+			out.Sets = vector.Grown(out.Sets, len(m))
+			out.Sets[i] = b.Sets[from]
+		}
 	}
 	return out
 }

@@ -117,6 +117,9 @@ func estimateComparison(outcomeMask uint, column int, constant *vector.Vector, g
 			minOrder, maxOrder := vector.CompareValues(v, 0, constant, 0, false), vector.CompareValues(v, 1, constant, 0, false)
 			possible = uint(less*vector.Bit(minOrder < 0) | greater*vector.Bit(maxOrder > 0) | equal*vector.Bit(minOrder <= 0 && maxOrder >= 0))
 		}
+		if outcomeMask == equal && possible&equal != 0 && possible != equal && b.Lacks(column, constant) {
+			possible &^= equal
+		}
 		switch { // Bounds leave out NaN.
 		case constant.Kind != vector.Float:
 		case ordersNaN && math.IsNaN(constant.Float(0)):

@@ -42,6 +42,7 @@ type chunkMetadata struct {
 	codec                       pqformat.CompressionCodec
 	values, uncompressed, nulls int64
 	minimum, maximum            []byte // nil if the file has none
+	bloomOffset                 int64  // 0 if the chunk has no Bloom filter
 }
 
 // hasNulls reports whether a column contains nulls or has no statistics to rule them out. If the writer recorded
@@ -205,6 +206,8 @@ func (c *chunkMetadata) decode(r *compactReader) {
 			dictionary = r.int()
 		case 12:
 			c.decodeStatistics(r)
+		case 14:
+			c.bloomOffset = r.int()
 		default:
 			r.skip(0)
 		}

@@ -32,7 +32,8 @@ type reader struct {
 
 	rangeStart, rangeEnd int64 // only row groups that start in this byte range are read; all row groups are read if rangeEnd is 0
 
-	planner format.RangePlanner // nil for a local file, and after the first part
+	planner  format.RangePlanner // nil for a local file, and after the first part
+	isRemote bool
 
 	canSkip func(*vector.Bounds) bool // reports whether a row group can be skipped; if nil, no row group is skipped
 
@@ -55,7 +56,7 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.Colum
 		return nil, err
 	}
 	r := &reader{storage: &storage{in: in}, file: f, late: src.Late}
-	r.planner, _ = in.(format.RangePlanner)
+	r.planner, r.isRemote = in.(format.RangePlanner)
 	index, notes, err := bindNames(src, f)
 	if err != nil {
 		return nil, err

@@ -39,6 +39,10 @@ func (r *reader) shouldSkip(g *groupMetadata) bool {
 		if c.leaf >= 0 && c.AsStored(b.Nulls[i]) {
 			b.Cols[i] = c.bounds(&stats)
 		}
+		if b.Cols[i] != nil && stats.bloomOffset > 0 {
+			b.Sets = vector.Grown(b.Sets, len(r.columns))
+			b.Sets[i] = r.bloomFilter(c, stats.bloomOffset)
+		}
 		b.Nulls[i] = c.Field.Nullable && (b.Nulls[i] || b.Cols[i] == nil)
 	}
 	return r.canSkip(b)
