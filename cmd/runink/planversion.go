@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -35,49 +36,73 @@ func addPlanVersionFlag(c *cobra.Command) {
 	c.Flags().Var(new(planVersionFlag), "plan-version", "newest plan version to compile to; nodes of release 0.4 need 4")
 }
 
-// withPlanLimit returns the command's context with the limit of --plan-version, or else with ofCluster, which may be nil.
-func withPlanLimit(c *cobra.Command, ofCluster compile.PlanLimit) context.Context {
-	if !c.Flags().Changed("plan-version") {
-		return compile.WithPlanLimit(c.Context(), ofCluster)
+// planSupport is what a cluster can run.
+type planSupport struct {
+	version   int
+	runsTasks bool
+}
+
+// supportLookup returns the planSupport of a command's cluster.
+type supportLookup func(context.Context) (planSupport, error)
+
+// withPlanLimit returns the command's context with the limit of --plan-version, or else with that of the cluster. lookup
+// is called at most once, and may be nil.
+func withPlanLimit(c *cobra.Command, lookup supportLookup) context.Context {
+	if c.Flags().Changed("plan-version") {
+		lookup = func(context.Context) (planSupport, error) {
+			version, err := c.Flags().GetInt("plan-version")
+			return planSupport{version, version > compile.MinPlanLimit}, err
+		}
 	}
-	return compile.WithPlanLimit(c.Context(), func(context.Context) (int, error) { return c.Flags().GetInt("plan-version") })
+	if lookup == nil {
+		return c.Context()
+	}
+	support := sync.OnceValues(func() (planSupport, error) { return lookup(c.Context()) })
+	ctx := compile.WithPlanLimit(c.Context(), func(context.Context) (int, error) {
+		s, err := support()
+		return s.version, err
+	})
+	return compile.WithTaskCheck(ctx, func(context.Context) (bool, error) {
+		s, err := support()
+		return s.runsTasks, err
+	})
 }
 
 // planLimitOf asks a cluster for the newest plan version that it accepts.
-func planLimitOf(api *apiclient.Client) compile.PlanLimit {
-	return func(ctx context.Context) (int, error) {
+func planLimitOf(api *apiclient.Client) supportLookup {
+	return func(ctx context.Context) (planSupport, error) {
 		status, err := v1.NewClusterServiceClient(api).Status(ctx, &v1.ClusterStatusRequest{})
 		if err != nil {
-			return 0, errs.Wrap("get the cluster's plan version", err)
+			return planSupport{}, errs.Wrap("get the cluster's plan version", err)
 		}
 		if !feature.PlanVersion5.In(uint16(status.GetStateVersion())) {
-			return compile.MinPlanLimit, nil
+			return planSupport{version: compile.MinPlanLimit}, nil
 		}
-		return plan.Version, nil
+		return planSupport{plan.Version, status.GetRunsTasks()}, nil
 	}
 }
 
 // planLimitIfReachable is planLimitOf for a command that also works without a cluster.
-func planLimitIfReachable(c *cobra.Command) compile.PlanLimit {
-	return func(ctx context.Context) (int, error) {
+func planLimitIfReachable(c *cobra.Command) supportLookup {
+	return func(ctx context.Context) (planSupport, error) {
 		ctx, cancel := context.WithTimeout(ctx, 4*catalogTimeout)
 		defer cancel()
-		limit, err := configuredPlanLimit(clibase.WithContext(ctx, c))
+		support, err := configuredPlanLimit(clibase.WithContext(ctx, c))
 		if err != nil {
 			fmt.Fprintf(c.ErrOrStderr(), "note: assuming that the cluster runs plan version %d (use --plan-version to choose): %v\n", plan.Version, err)
-			return plan.Version, nil
+			return planSupport{plan.Version, true}, nil
 		}
-		return limit, nil
+		return support, nil
 	}
 }
 
-func configuredPlanLimit(c *cobra.Command) (int, error) {
+func configuredPlanLimit(c *cobra.Command) (planSupport, error) {
 	if online, err := usesCluster(c); !online {
-		return plan.Version, err
+		return planSupport{version: plan.Version}, err
 	}
 	api, err := dialAPI(c)
 	if err != nil {
-		return 0, err
+		return planSupport{}, err
 	}
 	defer api.Close()
 	return planLimitOf(api)(c.Context())

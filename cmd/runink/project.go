@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -198,8 +197,7 @@ func (o *openedProject) anyTables(c *cobra.Command) compile.TableCatalog {
 
 // compileInCluster compiles all pipelines against the tables of the target's herd.
 func (o *openedProject) compileInCluster(c *cobra.Command, api *apiclient.Client) error {
-	limit := sync.OnceValues(func() (int, error) { return planLimitOf(api)(c.Context()) })
-	ctx := withPlanLimit(c, func(context.Context) (int, error) { return limit() })
+	ctx := withPlanLimit(c, planLimitOf(api))
 	err := o.Compile(ctx, o.Pipelines, project.Options{ForCluster: true, ChecksWrites: true, Existing: herdTables{clusterTables{c: c}, api}})
 	for _, x := range o.Pipelines {
 		if x.Result != nil && x.Result.LocalOnly() {

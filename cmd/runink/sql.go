@@ -26,7 +26,7 @@ func newSQLCmd() *cobra.Command {
 	addPlanVersionFlag(c)
 	addListenFlags(c)
 	c.PreRun = func(c *cobra.Command, _ []string) {
-		var limit compile.PlanLimit
+		var limit supportLookup
 		if herd := c.Flag("herd").Value.String(); herd != "" {
 			c.SetContext(withClusterTables(c.Context(), c, herd))
 			limit = planLimitIfReachable(c) // EXPLAIN and --dsl need no cluster.

@@ -249,14 +249,15 @@ func TestStagedRunsIntoTables(t *testing.T) {
 		}
 		return n - uint64(runs.Injected["restarts"])
 	}
-	for seed := testenv.Uint(t, "RUNINK_SEED", 1); injected() < testenv.Uint(t, "RUNINK_FAULTS", 20); seed++ {
+	seed := testenv.Uint(t, "RUNINK_SEED", 1)
+	for ; injected() < testenv.Uint(t, "RUNINK_FAULTS", 20); seed++ {
 		random, n := rand.New(rand.NewPCG(seed, 3)), seed/3 // Three runs share a table.
 		location, limit, fails := fmt.Sprint("s3://lake/t", n), rows*random.IntN(4)/3, random.IntN(5) == 0
 		mode, quality := []string{modeAppend, modeReplace, upsertBySlot}[random.IntN(3)], ""
 		if fails {
 			quality = `@quality("duplicateValues", column=day)`
 		}
-		dsl := fmt.Sprintf(`@language("0.5")
+		dsl := fmt.Sprintf(`@language("0.%d")
 Feature: Write
 
 @source("file://rows.csv", on_error=fail) %s
@@ -264,16 +265,15 @@ Feature: Write
 @step("filter", where="id < %d", on_error=fail)
 
 @sink("iceberg://%s", endpoint=%q, region="us-east-1", mode=%s, %scompact=false, on_error=fail)
-`, quality, limit, location, runs.Endpoint, mode, []string{"", "partition_by=[day], ", `partition_by=["truncate(1000, id)"], `}[n%3])
-		compiled := connectortest.Compile(t, dir, dsl, "")
-		if compiled.Diags.HasErrors() {
-			t.Fatal(compiled.Diags.Render())
-		}
-		if !slices.ContainsFunc(compiled.Plans[0].Blocks, func(b plan.Block) bool { return b.Connector != nil && b.Connector.Staging != nil }) {
-			t.Fatal("the sink is not staged")
-		}
-		if _, err := runs.Run(compiled.Plans[0], dir, seed); (err != nil) != fails || fails && !strings.Contains(err.Error(), "duplicateValues") {
+`, 4+random.IntN(2), quality, limit, location, runs.Endpoint, mode, []string{"", "partition_by=[day], ", `partition_by=["truncate(1000, id)"], `}[n%3])
+		p := runs.Compile(dir, dsl)
+		if _, err := runs.Run(p, dir, seed); (err != nil) != fails || fails && !strings.Contains(err.Error(), "duplicateValues") {
 			t.Fatalf("seed %d: the run ended with %v", seed, err)
+		}
+		if !fails && slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.KeepsCopy() }) {
+			if copied := must(openParquet(sectionOf(runs.Copy))).NumRows(); copied != int64(limit) {
+				t.Fatalf("seed %d: the copy has %d rows, want %d", seed, copied, limit)
+			}
 		}
 		if !fails && mode == modeReplace {
 			want[n] = nil
@@ -294,5 +294,5 @@ Feature: Write
 		}
 		f.wantNoOrphansAt(server.File(location), location)
 	}
-	t.Logf("failures: %v", runs.Injected)
+	t.Logf("runs up to seed %d, with %d failures: %v", seed-1, injected(), runs.Injected)
 }

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -37,15 +38,20 @@ type stagedTrials struct {
 
 // trial is a pipeline and its sink.
 type trial struct {
-	source, steps, key string
+	language, source, steps, key string
 	// fails is true if the run stages its rows and then breaks a quality rule.
 	fails bool
 }
 
 func randomTrial(r *rand.Rand) trial {
 	pick := func(choices ...string) string { return choices[r.IntN(len(choices))] }
+	language, keys := "0.5", []string{"rows", "day={day}/rows", "rows-{#}", "{day}/{#}", "{day}{#}"}
+	if r.IntN(2) == 0 {
+		language, keys = "0.4", keys[:2]
+	}
 	return trial{
-		source: "small",
+		language: language,
+		source:   "small",
 		steps: pick(
 			`@step("filter", where="amount >= 0")`,
 			`@step("filter", where="amount < 0")`,
@@ -55,7 +61,7 @@ func randomTrial(r *rand.Rand) trial {
 			`@step("aggregate", key=[day, amount], id="max(id)")`,
 			`@step("window", key=[day], by=[id], before="lag(amount)")`,
 		),
-		key:   pick("rows", "rows-{#}", "day={day}/rows", "{day}/{#}", "{day}{#}") + pick(".csv", ".csv.gz", ".jsonl", ".jsonl.zst", ".parquet", ".json"),
+		key:   pick(keys...) + pick(".csv", ".csv.gz", ".jsonl", ".jsonl.zst", ".parquet", ".json"),
 		fails: r.IntN(6) == 0,
 	}
 }
@@ -65,13 +71,13 @@ func (tr trial) dsl(uri, options string) string {
 	if tr.fails && options != "" {
 		source += ` @quality("duplicateValues", column=day)`
 	}
-	return "@language(\"0.5\")\nFeature: Write\n\n" + source + "\n\n" + strings.Replace(tr.steps, `",`, `", on_error=fail,`, 1) +
+	return `@language("` + tr.language + "\")\nFeature: Write\n\n" + source + "\n\n" + strings.Replace(tr.steps, `",`, `", on_error=fail,`, 1) +
 		"\n\n@sink(\"" + uri + `", name="out", on_error=fail` + options + ")\n"
 }
 
 // Random pipelines write every kind of S3 sink, while calls fail and connectors, workers and the coordinator are
 // killed. DuckDB must then read the rows of a local run, in their order, and nothing else may be left in the bucket.
-// RUNINK_FAULTS sets the number of failures.
+// The copy that language 0.4 keeps must have those rows too. RUNINK_FAULTS sets the number of failures.
 func TestStagedRuns(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	s := newStagedTrials(t)
@@ -81,7 +87,7 @@ func TestStagedRuns(t *testing.T) {
 		s.check(t, randomTrial(rand.New(rand.NewPCG(seed, 0))), seed)
 		trials++
 	}
-	t.Logf("%d runs with these failures: %v", trials, s.runs.Injected)
+	t.Logf("%d runs up to seed %d, with %d failures: %v", trials, seed-1, s.injected(), s.runs.Injected)
 }
 
 // A file of several parts is encoded and uploaded by several tasks.
@@ -90,8 +96,12 @@ func TestStagedRuns(t *testing.T) {
 func TestStagedRunsWithLargeFiles(t *testing.T) {
 	s := newStagedTrials(t)
 	writeRows(t, filepath.Join(s.dir, "large.csv"), 40_000, 1200)
+	const all = `@step("filter", where="amount >= 0")`
 	for seed, key := range []string{"rows.csv", "rows.parquet", "day={day}/rows.csv.gz", "{day}.parquet", "rows.parquet", "rows-{#}.jsonl"} {
-		s.check(t, trial{source: "large", steps: `@step("filter", where="amount >= 0")`, key: key}, uint64(seed))
+		s.check(t, trial{language: "0.5", source: "large", steps: all, key: key}, uint64(seed))
+	}
+	for seed, key := range []string{"rows.parquet", "day={day}/rows.csv.gz"} {
+		s.check(t, trial{language: "0.4", source: "large", steps: all, key: key}, uint64(9+seed))
 	}
 }
 
@@ -156,7 +166,7 @@ func (s *stagedTrials) check(t *testing.T, tr trial, seed uint64) {
 		t.Fatal(err)
 	}
 
-	p := connectortest.Compile(t, s.dir, tr.dsl(other.URI, `, endpoint="`+s.runs.Endpoint+`"`), "").Plans[0]
+	p := s.runs.Compile(s.dir, tr.dsl(other.URI, `, endpoint="`+s.runs.Endpoint+`"`))
 	res, err := s.runs.Run(p, s.dir, seed)
 	if (err != nil) != tr.fails || err != nil && !strings.Contains(err.Error(), "duplicateValues") {
 		t.Fatalf("seed %d: %+v: the run ended with %v", seed, tr, err)
@@ -174,7 +184,14 @@ func (s *stagedTrials) check(t *testing.T, tr trial, seed uint64) {
 	} else {
 		s.compare(t, local, remote, res.Outputs[0].Rows, fmt.Sprintf("seed %d: %+v", seed, tr))
 	}
-	for _, dir := range []string{local, remote} {
+	copied := filepath.Join(s.dir, "copy")
+	if sink := p.Find("out"); sink.KeepsCopy() && !tr.fails {
+		if err := taskstest.Unpack(t.Context(), sink, copied, bytes.NewReader(s.runs.Copy)); err != nil {
+			t.Fatalf("seed %d: %+v: unpack the copy: %v", seed, tr, err)
+		}
+		s.compare(t, local, filepath.Join(copied, "staged", prefix), res.Outputs[0].Rows, fmt.Sprintf("seed %d: %+v, the copy", seed, tr))
+	}
+	for _, dir := range []string{local, remote, copied} {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)
 		}

@@ -26,8 +26,12 @@ var (
 
 func newStagedRun(t *testing.T) stagedRun {
 	t.Helper()
-	sinks := []model.Sink{{Block: "out", URI: "s3://b/out.csv", Staged: true}}
-	r := stagedRun{runstest.WithSinks(t, sinks, model.SliceSpec{Name: "rows"}, model.SliceSpec{Name: "publish-out", Region: 1, Publish: "out"}), t}
+	return newRunWithSink(t, model.Sink{Block: "out", URI: "s3://b/out.csv", Staged: true})
+}
+
+func newRunWithSink(t *testing.T, sink model.Sink) stagedRun {
+	t.Helper()
+	r := stagedRun{runstest.WithSinks(t, []model.Sink{sink}, model.SliceSpec{Name: "rows", Sinks: []string{"out"}}, model.SliceSpec{Name: "publish-out", Region: 1, Publish: "out"}), t}
 	if err := r.Barn.RaiseStateVersion(t.Context(), 5); err != nil {
 		t.Fatal(err)
 	}
@@ -124,5 +128,14 @@ func TestStagedOutputThatRemains(t *testing.T) {
 				t.Errorf("final state = %+v, want a finished run that has left files of sink out", st)
 			}
 		})
+	}
+}
+
+// Only tasks stage a sink that keeps a copy, so a run that was never resized has nothing to remove.
+func TestSmallRunWithACopyEndsAtOnce(t *testing.T) {
+	r := newRunWithSink(t, model.Sink{Block: "out", URI: "s3://b/out.csv", KeepsCopy: true})
+	r.exit(0, exitInvalid)
+	if st := r.state(); st.Phase != model.RunFailed || st.StagedLeft != nil {
+		t.Errorf("state = %+v, want a failed run that has left nothing", st)
 	}
 }

@@ -159,6 +159,7 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 		}
 	}
 	if p.Role != "" && p.Role != slicechan.RoleFirst { // Its rows pass through shuffle files instead of edges.
+		a.Outputs = slices.Concat(a.Outputs, spec.ManifestOutputs(sl))
 		return a, nil
 	}
 	if !spec.Linked {
@@ -227,13 +228,24 @@ func (s *session) addConnectorConfig(v barn.View, spec *model.Spec, sl *model.Sl
 	if st.Phase == model.RunPublishing && sl.DeadLetter != "" {
 		a.Outputs = []string{sl.DeadLetter}
 	}
-	for _, o := range st.Outputs {
-		if o.Block != sl.Publish {
-			continue
-		}
-		for _, p := range o.Parts {
-			a.Inputs = append(a.Inputs, &apiv1.InputFile{Block: p.Block, Digest: p.Digest, Size: p.Bytes, Rows: p.Rows})
-		}
+	parts, discards, err := s.t.m.partsToPublish(v, spec, &st, sl.Publish)
+	a.Abort = a.Abort || discards
+	for _, p := range parts {
+		a.Inputs = append(a.Inputs, &apiv1.InputFile{Block: p.Block, Digest: p.Digest, Size: p.Bytes, Rows: p.Rows})
 	}
-	return nil
+	return err
+}
+
+// partsToPublish returns the inputs of a sink's publisher, which has none before the commit. discards is true if they
+// are a copy that replaces what tasks may have staged.
+func (m *Manager) partsToPublish(r barn.Reader, spec *model.Spec, st *model.State, sink string) (parts []model.Part, discards bool, _ error) {
+	i := slices.IndexFunc(st.Outputs, func(o model.Output) bool { return o.Block == sink })
+	if i < 0 {
+		return nil, false, nil
+	}
+	manifest, err := m.tables.Manifest(r, spec, sink)
+	if err != nil || manifest.Bytes > 0 {
+		return []model.Part{manifest}, false, err
+	}
+	return st.Outputs[i].Parts, spec.KeepsCopy(sink) && spec.MayHaveStaged(st, sink), nil
 }

@@ -53,8 +53,9 @@ func (m *Manager) NeedsBlob(r barn.Reader, node, run, digest string) (bool, erro
 			if err != nil {
 				return false, err
 			}
-			if st.HasOutput(s.Publish, digest) {
-				return true, nil
+			parts, _, err := m.partsToPublish(r, spec, &st, s.Publish)
+			if err != nil || slices.ContainsFunc(parts, func(p model.Part) bool { return p.Digest == digest }) {
+				return err == nil, err
 			}
 		}
 		if s.Resume {

@@ -154,7 +154,7 @@ func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block, masked []string) 
 	if sinkIndex < 0 {
 		return PersonalData{}
 	}
-	if b.IsStaged() { // A manifest has file names and statistics from the rows, and no masked form.
+	if b.IsOnlyStaged() { // A manifest has file names and statistics from the rows, and no masked form.
 		return PersonalData{Columns: piiColumns(plan.Schema{Fields: p.FieldsForViewers(b, masked)}), Description: "the manifest of " + b.Name}
 	}
 	req := rewrite.NewRequest(p, b, spec.Sinks[sinkIndex].URI)

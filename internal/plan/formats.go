@@ -21,5 +21,5 @@ func (b *Block) HasExtendedFormat() bool {
 // slices cannot be concatenated. This is also true of CSV with a custom delimiter, because the code that
 // concatenates parts handles their header lines only if the file name ends in .csv.
 func (b *Block) NeedsSingleWriter() bool {
-	return b.Kind == KindSink && (b.Format == "json" || b.HasExtendedFormat() || b.ReadOptions != nil || len(b.Files) > 0 || b.IsStaged())
+	return b.Kind == KindSink && (b.Format == "json" || b.HasExtendedFormat() || b.ReadOptions != nil || len(b.Files) > 0 || b.IsOnlyStaged())
 }

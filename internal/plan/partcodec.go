@@ -364,6 +364,7 @@ func (f *partCodec) staging(s *Staging) {
 	f.int(&s.MaxChunks)
 	f.int64(&s.MinChunkBytes)
 	f.bool(&s.PrefersPublish)
+	f.bool(&s.KeepsCopy)
 }
 
 func (f *partCodec) step(s *Step) {

@@ -6,21 +6,27 @@ import (
 )
 
 // Staging marks a batch sink whose connector receives the rows before the commit, from the processes that produce
-// them. The sink's part then holds a manifest of receipts instead of rows. It requires plan version 5.
-//
-// The fields are those of connector.Staging.
+// them. The sink's part then holds a manifest of receipts instead of rows, unless it KeepsCopy. It requires plan version 5.
 type Staging struct {
+	// These are the fields of connector.Staging.
 	MaxChunks      int   `json:"max_chunks"`
 	MinChunkBytes  int64 `json:"min_chunk_bytes,omitempty"`
 	PrefersPublish bool  `json:"prefers_publish,omitempty"`
+
+	// KeepsCopy means that the part holds the rows, as if the sink were not staged. Only a run of tasks stages them too,
+	// and writes the manifest to ManifestOutput. If that is missing or empty, the sink is published from the copy.
+	KeepsCopy bool `json:"keeps_copy,omitempty"`
 }
 
-// WithoutOptionalStaging returns a copy of the plan in which the sinks with PrefersPublish are not staged.
+// ManifestOutput returns the name of the second output of a sink that KeepsCopy. CheckName rejects it for a block.
+func ManifestOutput(sink string) string { return sink + "..manifest" }
+
+// WithoutOptionalStaging returns a copy of the plan in which the sinks with PrefersPublish or KeepsCopy are not staged.
 func (p *Plan) WithoutOptionalStaging() *Plan {
 	out := *p
 	out.Blocks = slices.Clone(p.Blocks)
 	for i := range out.Blocks {
-		if b := &out.Blocks[i]; b.IsStaged() && b.Connector.Staging.PrefersPublish {
+		if b := &out.Blocks[i]; b.KeepsCopy() || b.IsStaged() && b.Connector.Staging.PrefersPublish {
 			b.Connector = new(*b.Connector)
 			b.Connector.Staging = nil
 		}
@@ -33,6 +39,12 @@ const FileNumber = "{#}"
 
 // IsStaged reports whether the block is a sink with Staging.
 func (b *Block) IsStaged() bool { return b.Connector != nil && b.Connector.Staging != nil }
+
+// KeepsCopy reports whether the block is a sink with Staging.KeepsCopy.
+func (b *Block) KeepsCopy() bool { return b.IsStaged() && b.Connector.Staging.KeepsCopy }
+
+// IsOnlyStaged reports whether the block is a sink whose part holds a manifest instead of rows.
+func (b *Block) IsOnlyStaged() bool { return b.IsStaged() && !b.KeepsCopy() }
 
 // IsStagedTable reports whether the block is a staged sink whose connector names the files.
 func (b *Block) IsStagedTable() bool { return b.IsStaged() && b.Connector.Staging.MaxChunks == 1 }

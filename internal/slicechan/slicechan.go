@@ -124,7 +124,7 @@ type Spec struct {
 	// Publish is the sink whose output the slice publishes. The slice's inputs are then the parts to publish. If it
 	// is empty, the slice runs its blocks normally.
 	Publish string `json:"publish,omitempty"`
-	// Abort makes a publisher discard what the failed run has staged.
+	// Abort makes a publisher discard what the run has staged, after it has published its inputs, if it has any.
 	Abort bool `json:"abort,omitempty"`
 	// List is the source whose splits the slice lists. The slice writes the listing to its output.
 	List string `json:"list,omitempty"`

@@ -10,7 +10,6 @@ import (
 
 // buildPlan assembles the plan from the results of the passes. It is called only if there are no errors.
 func (s *scenario) buildPlan() *plan.Plan {
-	s.isolateStagedSinks()
 	slices, regions := placement.Place(s.Graph)
 	s.computeLineage()
 	p := &plan.Plan{
@@ -52,34 +51,11 @@ func (s *scenario) buildPlan() *plan.Plan {
 	if s.usesSQLNulls {
 		p.Nulls = plan.NullsSQL
 	}
-	p.OrdersBranches = s.Language.OrdersBranches && p.Stream == nil && mergesBranches(p)
+	p.OrdersBranches = s.Language.OrdersBranches && p.Stream == nil && s.MergesBranches()
 	placement.CheckSameSlice(s.Graph, p)
 	placement.CheckKeyOrder(s.Graph, p)
 	p.SetVersion(s.minimumVersion(p))
 	return p
-}
-
-// mergesBranches reports whether rows that derive from one source reach an input of a block along several edges.
-func mergesBranches(p *plan.Plan) bool {
-	into := map[string][]plan.Edge{}
-	for _, e := range p.Edges {
-		if e.Input == 0 && !e.CarriesDeadLetters() {
-			into[e.To] = append(into[e.To], e)
-		}
-	}
-	sources := map[string][]string{} // by block
-	for _, b := range p.Blocks {
-		if b.Kind == plan.KindSource {
-			sources[b.Name] = []string{b.Name}
-		}
-		for _, e := range into[b.Name] {
-			if slices.ContainsFunc(sources[e.From], func(source string) bool { return slices.Contains(sources[b.Name], source) }) {
-				return true
-			}
-			sources[b.Name] = append(sources[b.Name], sources[e.From]...)
-		}
-	}
-	return false
 }
 
 // minimumVersion returns the oldest plan version that supports every step, argument and function that the pipeline

@@ -268,6 +268,9 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		for _, b := range s.Blocks {
 			s.keepReleasedStorage(b, r.computedTimes)
 		}
+		if err := s.chooseTasks(); err != nil {
+			return nil, used, err
+		}
 		p := s.buildPlan()
 		if r.Diags.HasErrors() {
 			r.Plans, r.Examples = nil, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile/graph"
 )
 
 // MinPlanLimit is the lowest limit for the plan version. It is the version that the previous release runs.
@@ -20,6 +21,29 @@ type planLimitKey struct{}
 // error if the pipeline needs the newer one.
 func WithPlanLimit(ctx context.Context, limit PlanLimit) context.Context {
 	return context.WithValue(ctx, planLimitKey{}, limit)
+}
+
+// TaskCheck reports whether all workers of a cluster can run a plan of version 5 as tasks.
+type TaskCheck func(context.Context) (bool, error)
+
+type taskCheckKey struct{}
+
+// WithTaskCheck returns a context in which tasks replace the copies and the publishing of language 0.4, if check agrees.
+// Without it, such a pipeline gets the plan that every cluster runs. check is called only if its answer matters.
+func WithTaskCheck(ctx context.Context, check TaskCheck) context.Context {
+	return context.WithValue(ctx, taskCheckKey{}, check)
+}
+
+// chooseTasks sets Graph.ForTasks.
+func (s *scenario) chooseTasks() (err error) {
+	dependsOnCluster := func(b *graph.Block) bool {
+		return b.StagingWithCopy != nil || b.ParallelAt != nil && !s.Language.ParallelMeansWorkers
+	}
+	check, _ := s.ctx.Value(taskCheckKey{}).(TaskCheck)
+	if check != nil && s.Stream == nil && s.PlanLimit != MinPlanLimit && slices.ContainsFunc(s.Blocks, dependsOnCluster) {
+		s.ForTasks, err = check(s.ctx)
+	}
+	return err
 }
 
 func (r *Result) exceeds(limit int) bool {

@@ -13,18 +13,15 @@ import (
 
 // planStaging makes a batch sink staged, if its connector, the language version and the cluster allow that.
 func (s *scenario) planStaging(b *graph.Block, facts *connector.Facts) {
-	if facts.Staging == nil || facts.Refuses || !s.Language.StagesOutputs || s.Stream != nil || s.PlanLimit == MinPlanLimit {
+	if facts.Staging == nil || facts.Refuses || s.Stream != nil || s.PlanLimit == MinPlanLimit {
 		return
 	}
-	b.Connector.Staging = new(plan.Staging(*facts.Staging))
-}
-
-// isolateStagedSinks keeps the connectors of staged sinks, and their secrets, out of the slices that run user code
-// or call a model.
-func (s *scenario) isolateStagedSinks() {
-	hasUserCode := s.HasGoSteps || slices.ContainsFunc(s.Blocks, func(b *graph.Block) bool { return b.IsExternal() || b.UsesLLM() })
-	for _, b := range s.Blocks {
-		b.OwnPlacement = b.OwnPlacement || b.IsStaged() && hasUserCode
+	staging := &plan.Staging{MaxChunks: facts.Staging.MaxChunks, MinChunkBytes: facts.Staging.MinChunkBytes, PrefersPublish: facts.Staging.PrefersPublish}
+	switch {
+	case s.Language.StagesOutputs:
+		b.Connector.Staging = staging
+	case !strings.Contains(b.URI, plan.FileNumber): // The connector would take the column # for a file number.
+		staging.KeepsCopy, b.StagingWithCopy = true, staging
 	}
 }
 

@@ -87,6 +87,37 @@ func TestParallelMeansWorkers(t *testing.T) {
 	}
 }
 
+func withTasks(ctx context.Context, runsTasks bool) context.Context {
+	return compile.WithTaskCheck(ctx, func(context.Context) (bool, error) { return runsTasks, nil })
+}
+
+func TestParallelInLanguage04(t *testing.T) {
+	const sort, copies = `@step("sort", by=[amount]) @parallel(3)`, "pool of 0, 3 copies, pool of 0"
+	branches := []string{`@step("filter", name="low", where="id < 5")`, `@step("filter", name="high", from="rows", where="id > 7")`, `@step("union", from=[low, high])`}
+	for name, test := range map[string]struct {
+		runsTasks bool
+		blocks    []string
+		want      string
+	}{
+		"tasks":                  {true, []string{sort}, "pool of 3"},
+		"an order is kept":       {true, []string{`@step("distinct") @parallel(3)`, `@step("limit", n=1)`}, "pool of 3"},
+		"older workers":          {false, []string{sort}, copies},
+		"branches interleave":    {true, append(branches, sort), copies},
+		"a slice is colocated":   {true, []string{sort + ` @affinity(colocate_with="step:rows")`}, "pool of 1, 3 copies, pool of 1"},
+		"tasks cannot divide it": {true, []string{sort, `@step("sample", n=1)`}, copies},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := compileBlocks(withTasks(t.Context(), test.runsTasks), t, "", append(test.blocks, fileSink)...)
+			if r.Diags.HasErrors() {
+				t.Fatal(r.Diags.Render())
+			}
+			if p := r.Plans[0]; describeSlices(p) != test.want || (p.Version < 5) != strings.Contains(test.want, "copies") {
+				t.Errorf("got %s in version %d, want %s", describeSlices(p), p.Version, test.want)
+			}
+		})
+	}
+}
+
 func TestEdgesCarryOnlyTheColumnsInUse(t *testing.T) {
 	for header, want := range map[string]int{language05: 2, "": 3} {
 		r := compileBlocks(t.Context(), t, header, `@step("select", fields=[id, amount]) @requires(memory=70Mi)`, fileSink)

@@ -195,7 +195,7 @@ func (o *Connectors) Publish(ctx context.Context, b *plan.Block, uri, id string,
 	if err != nil {
 		return nil, err
 	}
-	if b.IsStaged() {
+	if len(out) > 0 && out[0].IsManifest {
 		return nil, errors.Join(c.commit(ctx, id, partsOf(b, out)), c.Close())
 	}
 	refused, err := c.Publish(ctx, id, partsOf(b, out), strict(b))

@@ -205,7 +205,7 @@ func (d *Division) Writes(t *Task) (channels []Channel) {
 	}
 	s := d.run.g.segmentOfTask(t)
 	for _, b := range s.outputs {
-		channels = append(channels, outputChannel(b))
+		channels = append(channels, outputChannels(b)...)
 	}
 	for _, b := range s.splits {
 		channels = append(channels, ChannelState.Of(b.Number), ChannelSample.Of(b.Number))

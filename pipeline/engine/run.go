@@ -84,7 +84,7 @@ type Job struct {
 	// Footers is shared by the tasks of a process. It may be nil.
 	Footers *files.FooterCache
 
-	// Stage is needed if the plan has a staged sink. Outputs then receives the sink's manifest.
+	// Stage is needed if the plan has a staged sink. Outputs then receives the sink's manifest; see plan.Staging.
 	Stage files.StageFunc
 	// Parts takes the large parts of a run of tasks, in place of Outputs. It may be nil.
 	Parts files.PartStore
@@ -280,7 +280,7 @@ func (r *Run) makeExit(s exitSpec) (exit, error) {
 }
 
 func (r *Run) newPartWriter(b *block, w io.Writer) (*files.PartWriter, error) {
-	if b.IsStaged() {
+	if b.IsOnlyStaged() {
 		sink, err := r.stagedSink(b)
 		if err != nil {
 			return nil, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/spill"
@@ -227,9 +228,14 @@ func (t *taskRun) captureOutput(ctx context.Context, b *block) error {
 	if err != nil {
 		return t.blockError(b, err)
 	}
-	x := &outputExit{enc: enc, to: t.appender(ChannelOutput.Of(b.Number))}
-	b.exit, t.flushes = t.addExit(b, x), append(t.flushes, x.flush)
+	b.exit = t.addExit(b, t.newOutputExit(b, enc))
 	return nil
+}
+
+func (t *taskRun) newOutputExit(b *block, enc files.Encoder) *outputExit {
+	x := &outputExit{enc: enc, to: t.appender(ChannelOutput.Of(b.Number))}
+	t.flushes = append(t.flushes, x.flush)
+	return x
 }
 
 func (t *taskRun) addExit(b *block, x exit) int {

@@ -2,7 +2,9 @@ package engine
 
 import (
 	"context"
+	"slices"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
 )
@@ -29,10 +31,15 @@ func WriteOutputs(ctx context.Context, job Job, open func(Channel) *shuffle.Read
 		switch {
 		case joined[b.Number] != nil:
 			written, err = joined[b.Number], r.copyPart(b, open(ChannelPart.Of(b.Number)))
-		case b.IsStaged():
-			written[0], err = r.writeManifest(b, manifests[b.Number])
+		case b.IsOnlyStaged():
+			written[0], err = r.writeManifest(b.Name, manifests[b.Number])
 		default:
 			written[0], err = r.writeRecords(ctx, b, open(ChannelOutput.Of(b.Number)))
+		}
+		if err == nil && b.KeepsCopy() {
+			var manifest files.Part
+			manifest, err = r.writeManifest(plan.ManifestOutput(b.Name), manifests[b.Number])
+			written = append(slices.Clip(written), manifest)
 		}
 		if err != nil {
 			return nil, r.blockError(b, err)
@@ -56,12 +63,12 @@ func (r *Run) copyPart(b *block, from *shuffle.Reader) error {
 	})
 }
 
-func (r *Run) writeManifest(b *block, m Manifest) (files.Part, error) {
-	w := r.job.Outputs[b.Name]
+func (r *Run) writeManifest(output string, m Manifest) (files.Part, error) {
+	w := r.job.Outputs[output]
 	if w == nil {
-		return files.Part{}, errMissingIO("output", b.Name)
+		return files.Part{}, errMissingIO("output", output)
 	}
-	part, err := files.NewPartWriter(b.Block.Block, w, nil, r.job.NoDigests)
+	part, err := files.NewPartWriter(&plan.Block{Name: output}, w, nil, r.job.NoDigests)
 	if err != nil {
 		return files.Part{}, err
 	}

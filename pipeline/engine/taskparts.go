@@ -8,10 +8,10 @@ import (
 	"github.com/runink/runink/pipeline/engine/shuffle"
 )
 
-// Tasks write the records of an output that is not staged to ChannelOutput. If they are many, further tasks encode them
+// Tasks write the records of an output whose part holds rows to ChannelOutput. If they are many, further tasks encode them
 // as fragments, and each TaskStore concatenates a range of those into a part.
 
-// StoredOutputInfo describes an output of a slice that is not staged.
+// StoredOutputInfo describes an output of a slice whose part holds its rows.
 type StoredOutputInfo struct {
 	StepInfo
 	// IsPlain is true if the records need no further encoding, and HasSegments if several tasks can encode one file.
@@ -19,12 +19,14 @@ type StoredOutputInfo struct {
 	HasManyFiles         bool
 	// HasManyParts is true if readers accept a sequence of parts, each of which is a complete file.
 	HasManyParts bool
+	// SharesEncoding is the result of files.Output.SharesEncoding.
+	SharesEncoding bool
 }
 
-// StoredOutputs returns the outputs of the slice that are not staged.
+// StoredOutputs returns the outputs of the slice whose parts hold their rows.
 func (d *Division) StoredOutputs() (outputs []StoredOutputInfo, _ error) {
 	for _, b := range d.run.g.blocks {
-		if !b.Kind.Output() || b.IsStaged() {
+		if !b.Kind.Output() || b.IsOnlyStaged() {
 			continue
 		}
 		out, err := d.run.outputOf(b)
@@ -33,7 +35,7 @@ func (d *Division) StoredOutputs() (outputs []StoredOutputInfo, _ error) {
 		}
 		outputs = append(outputs, StoredOutputInfo{
 			StepInfo: stepInfo(b), IsPlain: out.IsPlain(), HasSegments: out.HasSegments(), HasManyFiles: len(b.Files) > 0,
-			HasManyParts: !b.NeedsSingleWriter() || b.ManagedTable() != "",
+			HasManyParts: !b.NeedsSingleWriter() || b.ManagedTable() != "", SharesEncoding: out.SharesEncoding(),
 		})
 	}
 	return outputs, nil

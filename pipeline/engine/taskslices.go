@@ -94,7 +94,7 @@ func (d *Division) Edges() (incoming, outgoing []Channel) {
 func (d *Division) outputs() (channels []Channel) {
 	for _, b := range d.run.g.blocks {
 		if b.Kind.Output() {
-			channels = append(channels, outputChannel(b))
+			channels = append(channels, outputChannels(b)...)
 		}
 	}
 	return channels

@@ -17,6 +17,9 @@ import (
 // rows stages its own files at once. Otherwise a file needs the rows of all tasks, in order. The tasks then store their
 // records in ChannelRecords, in buckets by file name, for a later TaskWrite, or for a TaskEncode and a TaskUpload.
 //
+// If the sink keeps a copy, the TaskWrites and TaskEncodes also write ChannelFragments; see files.Output.SharesEncoding.
+// For other such sinks, the tasks that produce the records also write ChannelOutput.
+//
 // Those three kinds of task open their inputs as the channels numbered 0, 1 and so on of one kind.
 
 // SinkResult is what a task has done for an output.
@@ -65,12 +68,15 @@ func (d *Division) StagedSinks() (sinks []StagedSinkInfo, _ error) {
 	return sinks, nil
 }
 
-// outputChannel returns the channel to which tasks write the records of an output.
-func outputChannel(b *block) Channel {
+// outputChannels returns the channels to which tasks may write the records of an output.
+func outputChannels(b *block) (channels []Channel) {
 	if b.IsStaged() {
-		return ChannelRecords.Of(b.Number)
+		channels = append(channels, ChannelRecords.Of(b.Number))
 	}
-	return ChannelOutput.Of(b.Number)
+	if !b.IsOnlyStaged() {
+		channels = append(channels, ChannelOutput.Of(b.Number))
+	}
+	return channels
 }
 
 func (r *Run) stagedSink(b *block) (*files.StagedSink, error) {
@@ -101,6 +107,7 @@ func (t *taskRun) setSinkResult(b *block, result SinkResult) {
 type stagedExit struct {
 	sink  *files.StagedSink
 	write func(records []byte) error
+	copy  *outputExit // may be nil
 }
 
 // Encoder returns the encoder of the sink.
@@ -108,7 +115,12 @@ func (x *stagedExit) Encoder() files.Encoder { return x.sink.Encoder }
 
 func (x *stagedExit) slot() slot { return &byteSlot{} }
 
-func (x *stagedExit) commit(_ context.Context, filled slot) error {
+func (x *stagedExit) commit(ctx context.Context, filled slot) error {
+	if x.copy != nil {
+		if err := x.copy.commit(ctx, filled); err != nil {
+			return err
+		}
+	}
 	return x.write(filled.(*byteSlot).buf)
 }
 
@@ -123,6 +135,9 @@ func (t *taskRun) captureStaged(ctx context.Context, b *block) error {
 	}
 	x := &stagedExit{sink: sink}
 	b.exit = t.addExit(b, x)
+	if b.KeepsCopy() && !sink.SharesEncoding() {
+		x.copy = t.newOutputExit(b, sink.Encoder)
+	}
 	if b.HasIndependentFiles() {
 		w := t.newStagedWriter(ctx, b, sink, false)
 		x.write = func(records []byte) error {
@@ -164,6 +179,9 @@ func (t *taskRun) bucketRecords(b *block, out *files.Output, n int) func(records
 // newStagedWriter returns a writer that ends with the task.
 func (t *taskRun) newStagedWriter(ctx context.Context, b *block, sink *files.StagedSink, isOnly bool) *files.StagedWriter {
 	w := sink.NewWriter(ctx, t.Ordinal)
+	if sink.SharesEncoding() {
+		w.CopyTo(t.byteSink(ChannelFragments.Of(b.Number)))
+	}
 	t.discards = append(t.discards, w.Discard)
 	t.flushes = append(t.flushes, func() error {
 		staged, err := w.Finish(isOnly)
@@ -277,6 +295,9 @@ func (t *taskRun) encodeSegments(b *block, sink *files.StagedSink) error {
 	w := sink.NewSegmentWriter(func(number int, data []byte) error {
 		return to(number, data, shuffle.Size{Bytes: int64(len(data))})
 	})
+	if sink.SharesEncoding() {
+		w.CopyTo(t.byteSink(ChannelFragments.Of(b.Number)))
+	}
 	if err := t.copyRecords(w); err != nil {
 		w.Discard()
 		return err

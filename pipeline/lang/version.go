@@ -32,10 +32,12 @@ type Version struct {
 	// KeepsDeclaredTypes gives a source's UUIDs, intervals and times of day their own types, instead of text and durations.
 	KeepsDeclaredTypes bool
 	// StagesOutputs writes a batch sink directly to its external system, if the connector can, and keeps no copy.
+	// Otherwise only a cluster that runs tasks does so, and keeps a copy.
 	StagesOutputs bool
 	// OrdersBranches merges the branches of one stream one after another, instead of batch by batch.
 	OrdersBranches bool
 	// ParallelMeansWorkers makes @parallel in a batch pipeline a number of workers, instead of copies of a slice.
+	// Otherwise only a cluster that runs tasks does so.
 	ParallelMeansWorkers bool
 	// PrunesEdges sends a slice of a batch pipeline only the columns that it reads. Their source then does not decode the
 	// other columns, and so rejects no row because of them.

@@ -31,7 +31,7 @@ type Connectors interface {
 	// Stage passes chunks to a staged sink, and is safe for concurrent use. The only part that Publish then receives is
 	// the manifest of their receipts.
 	Stage(ctx context.Context, b *plan.Block, uri, id string, chunks []connector.Chunk) ([]connector.Receipt, error)
-	// Abort discards what has been staged. It must not be called once Publish has been.
+	// Abort discards what has been staged. It must not be called while a Publish may still take effect.
 	Abort(ctx context.Context, b *plan.Block, uri, id string) error
 	// BeginPublish starts publishing a file that the run is still writing. To complete the publication, call the returned
 	// function with the finished file.
@@ -84,7 +84,7 @@ func (s *connectorSink) Commit(ctx context.Context, t files.Token) error {
 	s.needsAbort.Store(false) // If the commit fails, it may still have taken effect.
 	info, err := f.Stat()
 	if err == nil {
-		err = s.publish(ctx, []files.PartFile{{File: f, Rows: s.rows, Size: info.Size()}})
+		err = s.publish(ctx, []files.PartFile{{File: f, Rows: s.rows, Size: info.Size(), IsManifest: s.block.IsOnlyStaged()}})
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		return &errs.Error{Kind: errs.KindOf(err), Op: "publish " + s.block.Name + " to " + s.uri, Hint: errs.HintOf(err), Err: err}

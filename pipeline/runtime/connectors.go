@@ -164,7 +164,7 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 	if err != nil {
 		return nil, err
 	}
-	if s.spec.Abort {
+	if s.spec.Abort && len(s.spec.Inputs) == 0 {
 		if err := o.Abort(ctx, b, uri, s.publicationID(b)); err != nil {
 			return nil, &operator.BlockError{Block: b.Name, Err: err}
 		}
@@ -188,6 +188,9 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 	id := s.publicationID(b)
 	for deadline := time.Now().Add(s.spec.TimeScale.Apply(publishTimeout)); ; {
 		refused, err := o.Publish(ctx, b, uri, id, parts)
+		if err == nil && s.spec.Abort {
+			err = s.discardUnused(ctx, o, b, uri)
+		}
 		if err == nil {
 			return s.finishPublication(&files.Refusal{Plan: s.plan, Sink: b, Parts: parts, Rows: refused})
 		}
@@ -206,6 +209,16 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// discardUnused removes what tasks have staged for a sink that has been published from its copy.
+func (s *slice) discardUnused(ctx context.Context, o *connect.Connectors, b *plan.Block, uri string) error {
+	err := o.Abort(ctx, b, uri, s.publicationID(b))
+	if errs.KindOf(err) == errs.Invalid { // The rows are published, and no retry would help.
+		s.log.Warn("cannot remove the files that tasks may have staged", "sink", b.Name, "error", err, "hint", errs.HintOf(err))
+		return nil
+	}
+	return err
 }
 
 // finishPublication builds the Done message for a publication. It writes the rows that the external system rejected
@@ -242,7 +255,7 @@ func (s *slice) openParts(b *plan.Block) ([]files.PartFile, error) {
 		if err != nil {
 			return out, err
 		}
-		p := files.PartFile{File: f, Rows: in.Rows, Size: in.Size}
+		p := files.PartFile{File: f, Rows: in.Rows, Size: in.Size, IsManifest: b.IsOnlyStaged() || in.Block == plan.ManifestOutput(b.Name)}
 		if b.Format == csv.Def.Name && len(s.spec.Inputs) > 1 {
 			if p.Header, err = csvHeaderSize(f); err != nil {
 				return append(out, p), errs.E(errs.Corrupt, "publish", "%s: %w", in.Block, err)

@@ -73,9 +73,14 @@ func (c *Coordinator) outputsOf(sl *planSlice) *Outputs {
 		SourceBytes: sl.division.SourceBytes,
 	}
 	for _, sink := range c.sinks {
-		if sink.slice == sl {
-			outputs.Manifests[sink.Block] = c.manifestOf(sink)
+		if sink.slice != sl {
+			continue
 		}
+		m := c.manifestOf(sink)
+		if m.Failure != "" {
+			c.cfg.Log.Warn("a sink could not be staged, and will be published from its copy", "sink", sink.Name, "error", m.Failure)
+		}
+		outputs.Manifests[sink.Block] = m
 	}
 	for _, out := range c.stored {
 		if out.slice != sl {

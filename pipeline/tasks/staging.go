@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/operator"
 )
 
@@ -17,6 +18,9 @@ import (
 type stagedSink struct {
 	engine.StagedSinkInfo
 	slice *planSlice
+	// copy is the sink's stored output, if that is made from the fragments of the current round. Its store stage then
+	// belongs to the round.
+	copy *storedOutput
 
 	rounds int
 	stages []*stage // of the current round
@@ -25,6 +29,8 @@ type stagedSink struct {
 }
 
 func (s *stagedSink) records() engine.Channel { return engine.ChannelRecords.Of(s.Block) }
+
+func (s *stagedSink) rows() int64 { return s.slice.division.Counts()[s.Name].Out }
 
 const (
 	// buckets is the number of groups into which the files of a sink are divided. Small buckets share a task.
@@ -98,18 +104,37 @@ func (c *Coordinator) writeStagedSinks() error {
 }
 
 func (c *Coordinator) writeRound(sink *stagedSink) error {
-	if sink.Plan.HasIndependentFiles() && len(c.manifestOf(sink).Receipts) > 0 {
+	if sink.Plan.HasIndependentFiles() && (sink.Plan.KeepsCopy() || len(c.manifestOf(sink).Receipts) > 0) {
 		return nil
 	}
 	whole, large := c.planWrites(sink)
-	if err := c.awaitWrites(sink, "write "+sink.Name, whole); err != nil || !sink.isCurrent || len(large) == 0 {
+	if err := c.awaitWrites(sink, "write "+sink.Name, whole); err != nil || !sink.isCurrent {
 		return err
 	}
 	if err := c.awaitWrites(sink, "encode the large files of "+sink.Name, large); err != nil || !sink.isCurrent {
 		return err
 	}
+	if sink.copy != nil {
+		sink.copy.encoded = sink.fragments()
+	}
+	if len(large) == 0 {
+		return nil
+	}
+	return c.uploadLargeFiles(sink)
+}
+
+// fragments returns what the stages of the current round have written for the sink's copy.
+func (s *stagedSink) fragments() *Input {
+	in := &Input{Channel: engine.ChannelFragments.Of(s.Block)}
+	for _, written := range s.stages {
+		in.Parts = append(in.Parts, written.all(in.Channel)...)
+	}
+	return in
+}
+
+func (c *Coordinator) uploadLargeFiles(sink *stagedSink) error {
 	first, later := planUploads(sink, sink.stages[len(sink.stages)-1])
-	if err := c.awaitWrites(sink, "start the large files of "+sink.Name, first); err != nil || !sink.isCurrent {
+	if err := c.awaitWrites(sink, "start the large files of "+sink.Name, first); err != nil || !sink.isCurrent || c.manifestOf(sink).Failure != "" {
 		return err
 	}
 	uploads := map[string]string{}
@@ -169,15 +194,21 @@ func (c *Coordinator) retireStaleRounds() {
 			s.remaining = 0
 		}
 		sink.stages = nil
+		if sink.copy != nil {
+			sink.copy.encoded, sink.copy.store = nil, nil
+		}
 	}
 }
 
-// manifestOf returns what the winning attempts have staged for a sink.
+// manifestOf returns what the winning attempts have staged for a sink. It has no receipts if one of them has given up.
 func (c *Coordinator) manifestOf(sink *stagedSink) engine.Manifest {
-	m := engine.Manifest{Rows: sink.slice.division.Counts()[sink.Name].Out}
+	m := engine.Manifest{Rows: sink.rows()}
 	for _, s := range c.stages {
 		for i := 0; i < len(s.tasks) && s.slice == sink.slice; i++ {
 			result := s.tasks[i].result.Sinks[sink.Block]
+			if result.Failure != "" {
+				return engine.Manifest{Staged: files.Staged{Failure: result.Failure}}
+			}
 			m.Receipts = append(m.Receipts, result.Receipts...)
 			m.Bytes += result.Bytes
 		}

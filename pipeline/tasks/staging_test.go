@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/files"
@@ -35,9 +36,13 @@ type strictStore struct {
 	local.Connectors // supplies the methods that a staged sink does not use
 	t                *testing.T
 	dir              string
+	manifests        taskstest.Manifests
+	// refusesAfter is the number of calls of Stage that succeed, or 0 for all.
+	refusesAfter int
 
 	mu      sync.Mutex
 	uploads []map[int][]byte
+	calls   int
 }
 
 func (*strictStore) Check(context.Context, *plan.Block, string) error { return nil }
@@ -47,6 +52,9 @@ func (*strictStore) Abort(context.Context, *plan.Block, string, string) error { 
 func (s *strictStore) Stage(_ context.Context, _ *plan.Block, _, _ string, chunks []connector.Chunk) (receipts []connector.Receipt, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.calls++; s.refusesAfter > 0 && s.calls > s.refusesAfter {
+		return nil, errs.E(errs.Unavailable, "", "no more chunks")
+	}
 	started := map[string]string{}
 	for _, c := range chunks {
 		if c.Upload == "" && started[c.URI] == "" {
@@ -73,9 +81,17 @@ func (s *strictStore) upload(id string) map[int][]byte {
 	return s.uploads[i]
 }
 
-func (s *strictStore) Publish(_ context.Context, _ *plan.Block, _, _ string, parts []files.PartFile) ([]connector.Refused, error) {
+// Publish writes the copy of a sink that keeps one below "copy".
+func (s *strictStore) Publish(ctx context.Context, b *plan.Block, _, _ string, parts []files.PartFile) ([]connector.Refused, error) {
+	var manifest io.Reader = io.NewSectionReader(parts[0].File, 0, parts[0].Size)
+	if b.KeepsCopy() {
+		if err := taskstest.Unpack(ctx, b, path.Join(s.dir, "copy"), manifest); err != nil {
+			return nil, err
+		}
+		manifest = bytes.NewReader(s.manifests.Of(b.Name))
+	}
 	byURI := map[string][]connector.Receipt{}
-	for lines := bufio.NewScanner(io.NewSectionReader(parts[0].File, 0, parts[0].Size)); lines.Scan(); {
+	for lines := bufio.NewScanner(manifest); lines.Scan(); {
 		var r connector.Receipt
 		if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
 			return nil, err
@@ -100,20 +116,32 @@ func (s *strictStore) Publish(_ context.Context, _ *plan.Block, _, _ string, par
 // runStaged runs a plan with its sinks staged, and returns the directory that has their files.
 func runStaged(t *testing.T, p *plan.Plan, dir string, program engine.Program, c *taskstest.Cluster) string {
 	t.Helper()
+	store := &strictStore{t: t, dir: t.TempDir()}
+	store.run(p, dir, program, c, false)
+	return store.dir
+}
+
+// run runs a plan with its sinks staged. If keepsCopy is true, those without numbered files keep a copy.
+func (s *strictStore) run(p *plan.Plan, dir string, program engine.Program, c *taskstest.Cluster, keepsCopy bool) *local.Result {
+	s.t.Helper()
 	for i := range p.Blocks {
 		if b := &p.Blocks[i]; b.Kind == plan.KindSink {
-			b.URI, b.Connector = strings.NewReplacer("file://", "store://", "NUMBER", plan.FileNumber).Replace(b.URI), &plan.ConnectorInfo{Staging: &tinyChunks}
+			staging := tinyChunks
+			staging.KeepsCopy = keepsCopy && !strings.Contains(b.URI, "NUMBER")
+			b.URI, b.Connector = strings.NewReplacer("file://", "store://", "NUMBER", plan.FileNumber).Replace(b.URI), &plan.ConnectorInfo{Staging: &staging}
 		}
 	}
-	store := &strictStore{t: t, dir: t.TempDir()}
-	opt := local.Options{Connectors: store, Workers: 2, Memory: 64 << 20, TempDir: t.TempDir()}
+	opt := local.Options{Connectors: s, Workers: 2, Memory: 64 << 20, TempDir: s.t.TempDir()}
 	if c != nil {
-		opt.RunSlice = c.RunSlice
+		opt.RunSlice = func(ctx context.Context, job engine.Job) (*engine.Outcome, error) {
+			return s.manifests.RunSlice(ctx, c, job)
+		}
 	}
-	if _, err := local.Run(t.Context(), p, dir, nil, program, opt); err != nil {
-		t.Fatal(err)
+	result, err := local.Run(s.t.Context(), p, dir, nil, program, opt)
+	if err != nil {
+		s.t.Fatal(err)
 	}
-	return store.dir
+	return result
 }
 
 // rowsOf returns the rows of the files that match a pattern, as CSV.
@@ -159,8 +187,43 @@ func TestStagedSinks(t *testing.T) {
 	}
 }
 
+// A sink that keeps a copy has the same rows in both places. If its store stops accepting chunks, the run still
+// succeeds, with a complete copy and no manifest.
+func TestStagedSinksThatKeepACopy(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	dir := writeData(t)
+	for seed, name := range []string{"all.csv", "all.jsonl.gz", "all.parquet", "all.json", "{half}.parquet", "{half}.csv.gz", "{day}.csv"} {
+		t.Run(name, func(t *testing.T) {
+			written := fmt.Sprint("written-", seed)
+			dsl := orders + "\n\n" + `@step("derive", half="id % 2")` + "\n\n" + `@sink("file://` + written + "/" + name + `", name="out")` + "\n\n" + `@dlq("file://out/rejected.jsonl")`
+			if r := run(t, compileIn(t, dir, dsl), dir, stock.Program(), nil, 0); r.err != nil {
+				t.Fatal(r.err)
+			}
+			pattern := written + "/*" + name[strings.Index(name, "."):]
+			want := rowsOf(t, dir, pattern)
+			for _, refusesAfter := range []int{0, 1} {
+				store := &strictStore{t: t, dir: t.TempDir(), refusesAfter: refusesAfter}
+				c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.02, Deaths: 3, DeathRate: 0.03, Seed: uint64(seed)}
+				result := store.run(compileIn(t, dir, dsl), dir, stock.Program(), c, true)
+				if got, rows := rowsOf(t, store.dir, "copy/"+pattern), result.Outputs[0].Rows; got != want || rows != int64(strings.Count(want, "\n")-1) {
+					t.Errorf("the copy reports %d rows, and has %d bytes of rows; the plain sink has %d", rows, len(got), len(want))
+				}
+				if uses(c.Report, "encode out") {
+					t.Errorf("the rows were encoded twice: %+v", c.Report)
+				}
+				switch hasManifest := len(store.manifests.Of("out")) > 0; {
+				case hasManifest && rowsOf(t, store.dir, pattern) != want:
+					t.Error("the staged files differ from those of the plain sink")
+				case !hasManifest && (refusesAfter == 0 || store.calls <= refusesAfter):
+					t.Error("the sink has no manifest, although no call failed")
+				}
+			}
+		})
+	}
+}
+
 // A Go step gives each row a new number on every attempt, which also changes the sizes of the segments. All sinks
-// must have each row once, with the same number. RUNINK_SEEDS sets the number of runs.
+// must have each row once, with the same number, and so must their copies. RUNINK_SEEDS sets the number of runs.
 func TestStagedSinksAfterNondeterministicStep(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	dir := writeData(t)
@@ -170,20 +233,24 @@ func TestStagedSinksAfterNondeterministicStep(t *testing.T) {
 		dsl += "\n\n" + `@sink("file://` + sink + `", from="tag", name="` + path.Dir(sink) + `")`
 	}
 	rewritten := false // depends on which process has run which task
-	for seed := range testenv.Uint(t, "RUNINK_SEEDS", 3) {
+	for seed := range testenv.Uint(t, "RUNINK_SEEDS", 4) {
 		var next atomic.Int64
 		p := compileIn(t, dir, dsl)
 		c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.002, Deaths: 2 * int(seed%3), DeathRate: 0.02, Seed: seed}
 		c.Intercept = killWorkersOnUpload(t, c)
-		written := runStaged(t, p, dir, withGoStep(p, func(int64) int64 { return next.Add(997) }), c)
+		store, keepsCopy, places := &strictStore{t: t, dir: t.TempDir()}, seed%2 == 1, sinks
+		if keepsCopy {
+			places = append(slices.Clip(sinks), "copy/"+sinks[0], "copy/"+sinks[1])
+		}
+		store.run(p, dir, withGoStep(p, func(int64) int64 { return next.Add(997) }), c, keepsCopy)
 		rows := map[string]int{}
-		for _, sink := range sinks {
-			for line := range strings.Lines(rowsOf(t, written, path.Dir(sink)+"/*"+path.Ext(sink))) {
+		for _, sink := range places {
+			for line := range strings.Lines(rowsOf(t, store.dir, path.Dir(sink)+"/*"+path.Ext(sink))) {
 				rows[line]++
 			}
 		}
 		counts := slices.Compact(slices.Sorted(maps.Values(rows)))
-		if len(rows) != 1+12_000 || !slices.Equal(counts, []int{len(sinks)}) {
+		if len(rows) != 1+12_000 || !slices.Equal(counts, []int{len(places)}) {
 			t.Fatalf("seed %d: the sinks have %d distinct lines, which occur %v times", seed, len(rows), counts)
 		}
 		rewritten = rewritten || uses(c.Report, "attempt 2")

@@ -33,7 +33,7 @@ func (c *Coordinator) planWrites(sink *stagedSink) (whole, large []task) {
 		t.inputs = append(t.inputs, Input{Channel: engine.ChannelRecords.Of(len(t.inputs)), Partition: bucket, Parts: records})
 		filled += size
 	}
-	if len(whole)+len(large) == 0 && len(sink.Plan.Files) == 0 { // The sink gets a file without rows.
+	if len(whole)+len(large) == 0 && (len(sink.Plan.Files) == 0 || sink.copy != nil) { // The sink gets a file, or its copy an archive, without rows.
 		whole = []task{{Task: engine.Task{Kind: engine.TaskWrite, Block: sink.Block}}}
 	}
 	return whole, large

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"math"
+	"slices"
 	"sync/atomic"
 
 	"github.com/runink/runink/internal/plan"
@@ -23,9 +24,10 @@ import (
 type storedOutput struct {
 	engine.StoredOutputInfo
 	slice   *planSlice
-	encoded *Input // what the tasks of store read; nil until it exists
-	encode  *stage // has written encoded; nil if the output IsPlain
-	store   *stage // has the engine.TaskStores; nil until they are planned
+	sink    *stagedSink // set if the output SharesEncoding
+	encoded *Input      // what the tasks of store read; nil until it exists
+	encode  *stage      // has written encoded; nil if the output IsPlain or has a sink
+	store   *stage      // has the engine.TaskStores; nil until they are planned
 	// offered is the size of the records that other processes have produced, including those of lost attempts.
 	offered atomic.Int64
 }
@@ -36,7 +38,7 @@ func (c *Coordinator) recordsOf(out *storedOutput) dataset {
 	return c.writersOf(out.slice, out.records())
 }
 
-// findStoredOutputs must be called once the positions of all slices are known.
+// findStoredOutputs must be called after findStagedSinks.
 func (c *Coordinator) findStoredOutputs() error {
 	end := c.slices[len(c.slices)-1].last
 	for _, sl := range c.slices {
@@ -48,6 +50,10 @@ func (c *Coordinator) findStoredOutputs() error {
 			out := &storedOutput{StoredOutputInfo: info, slice: sl}
 			c.stored = append(c.stored, out)
 			sl.lastReader[out.records()] = end
+			if info.SharesEncoding {
+				out.sink = c.sinks[slices.IndexFunc(c.sinks, func(s *stagedSink) bool { return s.slice == sl && s.Block == info.Block })]
+				out.sink.copy = out
+			}
 		}
 	}
 	return nil
@@ -129,6 +135,9 @@ func (c *Coordinator) storeOutput(out *storedOutput) error {
 		}
 		out.store.tasks = append(out.store.tasks, t)
 	}
+	if out.sink != nil {
+		out.sink.stages = append(out.sink.stages, out.store)
+	}
 	return c.await(out.store)
 }
 
@@ -138,6 +147,9 @@ func (c *Coordinator) partsOf(out *storedOutput) (parts []files.Part) {
 		t := &out.store.tasks[i]
 		part := *t.result.Sinks[out.Block].Part
 		part.Rows = c.sizeOf(out.recordsBehind(t.inputs[0].Parts, c.recordsOf(out))).Rows
+		if out.sink != nil {
+			part.Rows = out.sink.rows()
+		}
 		parts = append(parts, part)
 	}
 	return parts

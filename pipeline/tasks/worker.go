@@ -76,6 +76,9 @@ func NewWorker(ctx context.Context, cfg WorkerConfig) (*Worker, error) {
 	own := cfg.Job.Inputs
 	cfg.Job.Workers = cmp.Or(cfg.Job.Workers, goruntime.GOMAXPROCS(0))
 	cfg.Job.Inputs = map[string]files.Source{}
+	if cfg.Job.Stage != nil {
+		cfg.Job.Stage = cfg.Job.Stage.GivingUp()
+	}
 	maps.Copy(cfg.Job.Inputs, own)
 	w := &Worker{cfg: cfg, store: shuffle.NewStore(cmp.Or(cfg.Job.Scratch, scratch.Memory())), listings: map[string]*listedSource{}, written: make(chan written, 1)}
 	host := &cfg.Job.Env.Host

@@ -11,8 +11,11 @@ import (
 	"github.com/runink/runink/sdk/connector/wire"
 )
 
-// Stager is a Sink to which many processes write before a batch run commits. The cluster then keeps no copy of the
-// rows. It is used for an endpoint whose Facts.Staging is set, from language version 0.5. Streams use Publish.
+// Stager is a Sink to which many processes write before a batch run commits. It is used for an endpoint whose
+// Facts.Staging is set. Streams use Publish.
+//
+// In language version 0.4, the cluster keeps a copy of the rows. If Stage or Commit fails, Publish then receives that copy
+// with the same id, and must add nothing that Commit has published. Abort follows, and must keep what either has published.
 //
 // id identifies the publication. It is the same in all processes and attempts of a run. A process may be killed at
 // any time, and the same rows may be staged several times, so Commit and Abort must find staged data by id alone.
@@ -26,7 +29,7 @@ type Stager interface {
 	// receipts may be empty. Like Publish, it is retried until it returns nil, and a repeated call adds nothing.
 	// The receipts of a table are in the order of their rows.
 	Commit(ctx context.Context, e Endpoint, id string, receipts []Receipt) error
-	// Abort discards everything that was staged under id. It is never called once Commit has been.
+	// Abort discards everything that was staged under id. It is never called while a Commit may still take effect.
 	Abort(ctx context.Context, e Endpoint, id string) error
 }
 

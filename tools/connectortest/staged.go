@@ -11,12 +11,15 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/files"
@@ -35,6 +38,8 @@ type StagedRuns struct {
 	Endpoint string
 	// Injected counts the failures so far, by kind.
 	Injected map[string]int
+	// Copy is the part of the last run's sink, if that sink keeps a copy and was published.
+	Copy []byte
 
 	t           *testing.T
 	connections atomic.Int64 // that are open at the proxy
@@ -128,10 +133,27 @@ func (s *StagedRuns) call(ctx context.Context, operation string, rate float64, d
 	return err
 }
 
+// Compile compiles a pipeline for a cluster that runs tasks, and checks that its sinks are staged.
+func (s *StagedRuns) Compile(dir, dsl string) *plan.Plan {
+	s.t.Helper()
+	ctx := compile.WithTaskCheck(s.t.Context(), func(context.Context) (bool, error) { return true, nil })
+	r, err := compile.Source(ctx, dir, "t.dsl", []byte(dsl))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if r.Diags.HasErrors() {
+		s.t.Fatal(r.Diags.Render())
+	}
+	if slices.ContainsFunc(r.Plans[0].Blocks, func(b plan.Block) bool { return b.Kind == plan.KindSink && !b.IsStaged() }) {
+		s.t.Fatalf("a sink is not staged:\n%s", dsl)
+	}
+	return r.Plans[0]
+}
+
 // Run runs a plan that has one slice. The seed selects the cluster and the failures, although their order depends on timing.
 func (s *StagedRuns) Run(p *plan.Plan, dir string, seed uint64) (_ *local.Result, err error) {
 	s.mu.Lock()
-	s.random, s.budget = rand.New(rand.NewPCG(seed, 1)), failuresPerRun
+	s.random, s.budget, s.Copy = rand.New(rand.NewPCG(seed, 1)), failuresPerRun, nil
 	s.mu.Unlock()
 	r := &stagedRun{StagedRuns: s, Connectors: &connect.Connectors{Plan: p, Log: io.Discard}, seed: seed}
 	defer func() { err = errors.Join(err, r.Close()) }()
@@ -143,7 +165,9 @@ func (s *StagedRuns) Run(p *plan.Plan, dir string, seed uint64) (_ *local.Result
 type stagedRun struct {
 	*StagedRuns
 	*connect.Connectors
-	seed uint64
+	seed      uint64
+	manifests taskstest.Manifests
+	isRefused atomic.Bool // all further calls of Stage fail
 }
 
 // runSlice makes attempts until one ends without an injected failure. A quarter of the runs are not divided.
@@ -181,7 +205,7 @@ func (r *stagedRun) attempt(ctx context.Context, job engine.Job) (*engine.Outcom
 		return whole.Run(ctx)
 	}
 	cluster := &taskstest.Cluster{Workers: int(r.seed % 4), Tasks: 10, FailureRate: 0.004, Deaths: 2, DeathRate: 0.02, Seed: r.seed}
-	outcome, err := cluster.RunSlice(ctx, job)
+	outcome, err := r.manifests.RunSlice(ctx, cluster, job)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Injected["workers and shuffles"] += cluster.Injected
@@ -193,6 +217,10 @@ func (r *stagedRun) Check(context.Context, *plan.Block, string) error { return n
 
 // Stage implements local.Connectors.
 func (r *stagedRun) Stage(ctx context.Context, b *plan.Block, uri, id string, chunks []connector.Chunk) (receipts []connector.Receipt, err error) {
+	if r.isRefused.Load() || b.KeepsCopy() && r.strikes("staging is refused", failureRate/4) {
+		r.isRefused.Store(true)
+		return nil, errs.E(errs.Invalid, "", "injected refusal")
+	}
 	err = r.call(ctx, "staging", failureRate, func(ctx context.Context) (err error) {
 		receipts, err = r.Connectors.Stage(ctx, b, uri, id, chunks)
 		return err
@@ -202,10 +230,54 @@ func (r *stagedRun) Stage(ctx context.Context, b *plan.Block, uri, id string, ch
 
 // Publish implements local.Connectors.
 func (r *stagedRun) Publish(ctx context.Context, b *plan.Block, uri, id string, parts []files.PartFile) ([]connector.Refused, error) {
-	return nil, r.repeat(ctx, "the commit", func(ctx context.Context) error {
-		_, err := r.Connectors.Publish(ctx, b, uri, id, parts)
+	if b.KeepsCopy() {
+		return nil, r.publishWithCopy(ctx, b, uri, id, parts[0])
+	}
+	return nil, r.repeat(ctx, "the commit", r.publishing(b, uri, id, parts[0]))
+}
+
+func (r *stagedRun) publishing(b *plan.Block, uri, id string, part files.PartFile) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := r.Connectors.Publish(ctx, b, uri, id, []files.PartFile{part})
 		return err
-	})
+	}
+}
+
+// maxSingleRequest is the size up to which Publish writes an object with one request. If it is killed while it writes a
+// larger one, it leaves an upload that only a lifecycle rule removes.
+const maxSingleRequest = 8 << 20
+
+// publishWithCopy commits the manifest. If there is none, or the commit is given up, it publishes the copy instead.
+func (r *stagedRun) publishWithCopy(ctx context.Context, b *plan.Block, uri, id string, copied files.PartFile) (err error) {
+	if r.Copy, err = io.ReadAll(io.NewSectionReader(copied.File, 0, copied.Size)); err != nil {
+		return err
+	}
+	if manifest := r.manifests.Of(b.Name); len(manifest) > 0 {
+		f, err := os.CreateTemp(r.t.TempDir(), "manifest")
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		if _, err := f.Write(manifest); err != nil {
+			return err
+		}
+		commit := r.publishing(b, uri, id, files.PartFile{File: f, Size: int64(len(manifest)), IsManifest: true})
+		if !r.strikes("the commit is given up", 2*failureRate) {
+			return r.repeat(ctx, "the commit", commit)
+		}
+		if err := r.settle(); err != nil {
+			return err
+		}
+		if err := r.call(ctx, "the commit", 0.5, commit); err != nil && err != error(errInjected) {
+			return err
+		}
+	}
+	if publish := r.publishing(b, uri, id, copied); copied.Size > maxSingleRequest {
+		err = errors.Join(r.settle(), publish(ctx))
+	} else {
+		err = r.repeat(ctx, "publishing the copy", publish)
+	}
+	return errors.Join(err, r.Abort(ctx, b, uri, id))
 }
 
 // Abort implements local.Connectors.

@@ -2570,7 +2570,7 @@ type SliceAssignment struct {
 	Egress *Egress `protobuf:"bytes,16,opt,name=egress,proto3" json:"egress,omitempty"`
 	// The sink whose output the slice publishes. If it is empty, the slice runs blocks of the plan.
 	Publish string `protobuf:"bytes,17,opt,name=publish,proto3" json:"publish,omitempty"`
-	Abort   bool   `protobuf:"varint,70,opt,name=abort,proto3" json:"abort,omitempty"` // the publisher discards what the run has staged, because the run will not commit
+	Abort   bool   `protobuf:"varint,70,opt,name=abort,proto3" json:"abort,omitempty"` // the publisher discards what the run has staged, after it has published its inputs, if it has any
 	// The source whose splits the slice lists. If it is empty, the slice runs blocks of the plan.
 	List string `protobuf:"bytes,18,opt,name=list,proto3" json:"list,omitempty"`
 	// True if the slice is a batch job. A job has no bundle, and JobService.Launch returns what it runs.

@@ -702,6 +702,7 @@ type ClusterStatusResponse struct {
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"` // expiry time of the responding control node's certificate
 	LastEntry       *LogPosition           `protobuf:"bytes,24,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`                   // the last entry that the responding replica has stored; set only while it has no leader
 	Rebuilding      string                 `protobuf:"bytes,25,opt,name=rebuilding,proto3" json:"rebuilding,omitempty"`                                  // the damage because of which the responding replica is copying the state again, if any
+	RunsTasks       bool                   `protobuf:"varint,26,opt,name=runs_tasks,json=runsTasks,proto3" json:"runs_tasks,omitempty"`                  // all workers that are not lost run plan version 5, and can divide a batch run into tasks
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -902,6 +903,13 @@ func (x *ClusterStatusResponse) GetRebuilding() string {
 		return x.Rebuilding
 	}
 	return ""
+}
+
+func (x *ClusterStatusResponse) GetRunsTasks() bool {
+	if x != nil {
+		return x.RunsTasks
+	}
+	return false
 }
 
 // LogPosition identifies an entry of the Raft log. Compare terms first, and then indexes.
@@ -3883,7 +3891,7 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"eab_key_id\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x04R\beabKeyId\x12!\n" +
 	"\aeab_key\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06eabKey\"P\n" +
 	"\x14ClusterStatusRequest\x128\n" +
-	"\vconsistency\x18\x01 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\xef\x06\n" +
+	"\vconsistency\x18\x01 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\x8e\a\n" +
 	"\x15ClusterStatusResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3918,7 +3926,9 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"last_entry\x18\x18 \x01(\v2\x16.runink.v1.LogPositionR\tlastEntry\x12\x1e\n" +
 	"\n" +
 	"rebuilding\x18\x19 \x01(\tR\n" +
-	"rebuilding\"7\n" +
+	"rebuilding\x12\x1d\n" +
+	"\n" +
+	"runs_tasks\x18\x1a \x01(\bR\trunsTasks\"7\n" +
 	"\vLogPosition\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\xc4\x01\n" +

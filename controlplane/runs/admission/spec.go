@@ -145,7 +145,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 			if !isSupported {
 				return errs.E(errs.Unimplemented, op, "sink %s writes %s, but a cluster supports only file:// outputs", b.Name, uri).WithField("bundle_digest")
 			}
-			s.Sinks = append(s.Sinks, model.Sink{Block: b.Name, URI: uri, Rejected: b.Kind == plan.KindDLQ, Staged: b.IsStaged()})
+			s.Sinks = append(s.Sinks, model.Sink{Block: b.Name, URI: uri, Rejected: b.Kind == plan.KindDLQ, Staged: b.IsOnlyStaged(), KeepsCopy: b.KeepsCopy()})
 			s.HasDeadLetterFile = s.HasDeadLetterFile || b.Kind == plan.KindDLQ
 		}
 	}
@@ -166,6 +166,7 @@ func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.
 		spec.List, spec.Sinks = sl.Blocks[0], sl.Blocks
 		spec.Resume = p.Find(sl.Blocks[0]).Connector.Resume && !slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == sl.Blocks[0] })
 	}
+	hasConnectorMemory := false
 	for _, name := range sl.Blocks {
 		b := p.Find(name)
 		for _, text := range b.Audiences {
@@ -200,8 +201,10 @@ func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.
 		if !sl.List && hasLister(p, name) {
 			spec.Listed = append(spec.Listed, name)
 		}
-		if len(b.Connector.Hosts) > 0 && (len(spec.Egress) == 0 || b.IsStaged()) && sl.Requires.Memory == 0 {
+		startsAfterResize := b.KeepsCopy() && !sl.Publish // see model.Spec.Resized
+		if len(b.Connector.Hosts) > 0 && !startsAfterResize && (!hasConnectorMemory && !spec.StepsConnect || b.IsStaged()) && sl.Requires.Memory == 0 {
 			spec.Needs.Memory += plan.ConnectorMemory
+			hasConnectorMemory = true
 		}
 		if err := addEgress(s, spec, b, b.Connector.Hosts); err != nil {
 			return err

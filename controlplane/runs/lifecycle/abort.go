@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -30,7 +31,7 @@ func (a *runAttempts) mayHaveStaged() (bool, error) {
 	wasPlaced := func(r model.RegionState) bool {
 		return model.AttemptOf(r.Epoch) > 1 || r.Phase != model.RegionPending && r.Phase != model.RegionWaiting
 	}
-	return spec.HasStagedSinks() && slices.ContainsFunc(a.st.Regions, wasPlaced), nil
+	return len(spec.StagingPublishers(&a.st)) > 0 && slices.ContainsFunc(a.st.Regions, wasPlaced), nil
 }
 
 // beginAbort stops the run's slices, and records how the run will end.
@@ -61,7 +62,7 @@ func (a *runAttempts) advanceAbort() error {
 	abort := *a.st.Abort
 	abort.IsDiscarding = true
 	a.st.Abort = &abort
-	for _, sl := range spec.StagingPublishers() {
+	for _, sl := range spec.StagingPublishers(&a.st) {
 		r := &a.st.Regions[sl.Region]
 		*r = model.RegionState{Epoch: r.Epoch}
 		if err := a.requeuePublisher(sl, model.RegionPending); err != nil {
@@ -112,7 +113,7 @@ func (a *runAttempts) regionEndedInAbort(region int, all []model.NamedSlice) err
 func (a *runAttempts) finishAbort(spec *model.Spec) error {
 	abort := *a.st.Abort
 	a.st.Abort = nil
-	for _, sl := range spec.StagingPublishers() {
+	for _, sl := range spec.StagingPublishers(&a.st) {
 		r := a.st.Regions[sl.Region]
 		if abort.IsDiscarding && r.Phase == model.RegionDone {
 			continue
@@ -148,7 +149,7 @@ func (a *runAttempts) noteUnpublished() error {
 	if err != nil {
 		return err
 	}
-	for _, sl := range spec.StagingPublishers() {
+	for _, sl := range spec.StagingPublishers(&a.st) {
 		if a.st.Regions[sl.Region].Phase != model.RegionDone {
 			a.st.StagedLeft = append(slices.Clip(a.st.StagedLeft), sl.Publish)
 		}
@@ -174,7 +175,7 @@ func (a *runAttempts) advanceRun() error {
 		return nil
 	case a.st.Phase == model.RunPublishing:
 		a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = model.RunSucceeded, "", "", a.now
-		return a.traceRun()
+		return cmp.Or(a.dropManifests(), a.traceRun())
 	}
 	if stages, err := a.mayHaveStaged(); err != nil {
 		return err

@@ -392,6 +392,11 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 		if relisted, err = a.relistIfStale(c, r.Retries); err != nil {
 			return err
 		}
+		if a.st.Phase == model.RunPublishing && classifyExit(c.Exit) == exitPermanent {
+			if err := a.publishFromCopy(c.Name); err != nil {
+				return err
+			}
+		}
 		if a.st.Phase == model.RunPublishing { // publishing is retried until it succeeds or the run is cancelled
 			a.st.Reason, a.st.Hint = "not published yet: "+r.LastReason, c.Exit.Hint
 		} else if a.st.Stream != nil && classifyExit(c.Exit) == exitSecondary { // An outage of an external system never fails a streaming run.
@@ -462,7 +467,7 @@ func (a *runAttempts) finishRun(phase, reason, hint string) error {
 		return err
 	}
 	if len(a.st.Outputs) > 0 {
-		return nil // committed outputs are kept
+		return a.dropManifests() // committed outputs are kept
 	}
 	return a.dropPartRefs()
 }

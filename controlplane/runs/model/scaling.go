@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -90,6 +91,9 @@ func (s *Spec) Resized(size Size) *Spec {
 	for _, name := range s.Scaling.Slices {
 		sl := resized.Slice(name)
 		if !slices.Contains(s.Scaling.FixedMemory, name) {
+			if size.SingleReason == "" { // Only tasks run the connectors of the sinks that keep a copy.
+				sl.Needs.Memory += int64(len(s.ManifestOutputs(sl))) * plan.ConnectorMemory
+			}
 			sl.Needs.Memory = max(sl.Needs.Memory, size.Memory)
 		}
 		if size.SingleReason == "" {

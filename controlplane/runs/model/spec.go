@@ -89,8 +89,9 @@ type Sink struct {
 	URI   string `json:"uri"`
 	// Rejected marks a dead-letter file. The content of its rows is sealed (encrypted).
 	Rejected bool `json:"rejected,omitempty"`
-	// Staged marks a sink with plan.Staging, from state version 5 on.
-	Staged bool `json:"staged,omitempty"`
+	// From state version 5 on, Staged marks a sink whose parts are manifests, and KeepsCopy one with plan.Staging.KeepsCopy.
+	Staged    bool `json:"staged,omitempty"`
+	KeepsCopy bool `json:"keeps_copy,omitempty"`
 }
 
 // SliceSpec holds the parts of the plan that are needed to place and assign a slice.

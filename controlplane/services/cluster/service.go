@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Service defines ClusterService.
@@ -127,6 +128,7 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 		StateVersion: uint32(v.StateVersion()), NewestStateVersion: uint32(s.maxStateVersion(v)), UpgradeFirst: s.outdatedNodes.get(),
 		SealingKey: cl.KEK, FormerSealingKey: cl.Rotation.Old,
 		AuthorityChain: cl.Chain, Rebuilding: h.Barn.Rebuilding(),
+		RunsTasks: v.Has(feature.PlanVersion5) && allRunTasks(nodes),
 	}
 	if out.Revoked, err = s.h.Issuer.Revoked(); err != nil {
 		return nil, err
@@ -151,6 +153,20 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 		}
 	}
 	return out, nil
+}
+
+// allRunTasks reports whether there are workers, and a plan of version 5 could run as tasks on any of them.
+func allRunTasks(nodes []*v1.Node) (hasWorkers bool) {
+	for _, n := range nodes {
+		if n.GetState() == model.NodeLost || n.GetCapacity().GetMemory() == 0 {
+			continue
+		}
+		if n.Labels[feature.NodePlanVersion5] == "" || n.Labels[feature.NodeWorkers] == "" {
+			return false
+		}
+		hasWorkers = true
+	}
+	return hasWorkers
 }
 
 // RecordRefusal implements ClusterService.

@@ -12,7 +12,7 @@ import (
 func (w *sweep) reportStagedSinks(spec *model.Spec, st *model.State, p *plan.Plan) error {
 	for _, sink := range spec.Sinks {
 		b := p.Find(sink.Block)
-		if !sink.Staged || b == nil {
+		if !sink.Staged && !sink.KeepsCopy || b == nil {
 			continue
 		}
 		schema, _ := p.SchemaOf(b)
@@ -25,7 +25,7 @@ func (w *sweep) reportStagedSinks(spec *model.Spec, st *model.State, p *plan.Pla
 				return err
 			}
 		}
-		if len(st.Outputs) == 0 {
+		if len(st.Outputs) == 0 || sink.KeepsCopy {
 			continue
 		}
 		if err := w.reportPublished(spec, sink, b, schema); err != nil {

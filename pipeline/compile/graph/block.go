@@ -49,9 +49,10 @@ type Block struct {
 	InSchema, RightSchema, OutSchema *Schema
 	Output                           *Stream // its output; nil if it has none
 	Failures                         []Failure
-	SinkMayReject                    bool     // sink: the external system may reject rows
-	RareRejections                   []string // kinds of rejection that the pipeline is not required to handle
-	SourceWarnings                   []string // source: warnings about its files
+	SinkMayReject                    bool          // sink: the external system may reject rows
+	StagingWithCopy                  *plan.Staging // sink: what placement gives its connector, if tasks can stage it
+	RareRejections                   []string      // kinds of rejection that the pipeline is not required to handle
+	SourceWarnings                   []string      // source: warnings about its files
 	Binding                          *Binding
 	Window                           *Window
 	WritesFiles                      bool             // sink: its connector writes files

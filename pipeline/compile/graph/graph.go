@@ -2,6 +2,7 @@ package graph
 
 import (
 	"io/fs"
+	"slices"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/lang"
@@ -16,6 +17,9 @@ type Graph struct {
 	ChangesAsRows bool
 	// PlanLimit is the newest plan version that the cluster runs, or 0 for no limit.
 	PlanLimit int
+	// ForTasks is true if the language leaves the use of tasks open, and all workers of the cluster can run them. It is
+	// set only before placement, and only if it can make a difference.
+	ForTasks bool
 	// Files is the directory of the .dsl file, with the directories of @use in it.
 	Files fs.FS
 
@@ -62,4 +66,27 @@ func (g *Graph) PortStep(b *Block, port string) *Block {
 // StreamingError reports, at the head of b, a violation of the rules for streaming pipelines.
 func (g *Graph) StreamingError(b *Block, format string, args ...any) *lang.Diagnostic {
 	return g.Diags.Add(lang.CodeStreaming, b.Pos, b.Width(), format, args...)
+}
+
+// MergesBranches reports whether rows that derive from one source reach an input of a block along several edges.
+func (g *Graph) MergesBranches() bool {
+	into := map[string][]plan.Edge{}
+	for _, e := range g.Edges {
+		if e.Input == 0 && !e.CarriesDeadLetters() {
+			into[e.To] = append(into[e.To], e)
+		}
+	}
+	sources := map[string][]string{} // by block
+	for _, b := range g.OrderedBlocks() {
+		if b.Kind == plan.KindSource {
+			sources[b.Name] = []string{b.Name}
+		}
+		for _, e := range into[b.Name] {
+			if slices.ContainsFunc(sources[e.From], func(source string) bool { return slices.Contains(sources[b.Name], source) }) {
+				return true
+			}
+			sources[b.Name] = append(sources[b.Name], sources[e.From]...)
+		}
+	}
+	return false
 }

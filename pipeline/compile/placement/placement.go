@@ -67,6 +67,7 @@ func (r effectiveRequires) equal(o effectiveRequires) bool { return reflect.Deep
 // them goes through a third group, because that would create a cycle of slices.
 func (pl *placer) placeBlocks() {
 	pl.replaceCopiesWithWorkers()
+	pl.placeStagedSinks()
 	pl.planParallelSteps()
 	pl.propagateCopies()
 	g := pl.fuse()

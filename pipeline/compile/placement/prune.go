@@ -10,11 +10,12 @@ import (
 )
 
 // PruneEdgeColumns removes unused columns from the edges between the slices of a batch plan. Unless the language
-// prunes all edges, it applies only to plans with copies of a step. The plan lists the columns that each edge carries,
+// prunes all edges, it applies only to plans with a parallel step. The plan lists the columns that each edge carries,
 // so both ends agree even if their engines are from different releases.
 func PruneEdgeColumns(p *plan.Plan, language lang.Version) error {
 	hasCopies := slices.ContainsFunc(p.Edges, func(e plan.Edge) bool { return e.Spread != "" || e.Partial })
-	if p.Stream != nil || !hasCopies && !language.PrunesEdges {
+	hasWorkers := slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Step != nil && b.Workers > 1 })
+	if p.Stream != nil || !hasCopies && !hasWorkers && !language.PrunesEdges {
 		return nil
 	}
 	n := &edgePruner{plan: p, firstSlice: map[string]*plan.Slice{}, done: map[string]bool{}}

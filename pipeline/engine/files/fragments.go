@@ -13,6 +13,7 @@ const (
 	fragmentVerbatim = iota // bytes of the part
 	fragmentSegment         // a segment of the named file
 	fragmentIndex           // the index of that file's preceding segments
+	fragmentContent         // bytes of the named file, which needs no header or footer
 )
 
 // fragmentBytes is the usual size of a fragment.
@@ -45,17 +46,33 @@ func (e *fragmentEmitter) emit(kind byte, name string, data []byte) error {
 	return e.to(e.buf)
 }
 
+func (e *fragmentEmitter) emitContent(uri string, content []byte) error {
+	for data := range slices.Chunk(content, fragmentBytes) {
+		if err := e.emit(fragmentContent, withoutScheme(uri), data); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CopyTo makes the writer also pass its segments to a function, as fragments.
+func (w *SegmentWriter) CopyTo(to func(fragment []byte) error) { w.copy = &fragmentEmitter{to: to} }
+
+// CopyTo makes the writer also pass its files to a function, as fragments.
+func (w *StagedWriter) CopyTo(to func(fragment []byte) error) { w.copy = &fragmentEmitter{to: to} }
+
+func (e *fragmentEmitter) emitSegment(segment Segment, data []byte) error {
+	if segment.IsIndex {
+		return e.emit(fragmentIndex, withoutScheme(segment.URI), data)
+	}
+	return e.emit(fragmentSegment, withoutScheme(segment.URI), data)
+}
+
 // EncodeSegments returns a writer for a range of the records of some files. The output must have HasSegments.
 func (s *Output) EncodeSegments(to func(fragment []byte) error) FragmentWriter {
-	w, out := &segmentFragments{}, &fragmentEmitter{to: to}
-	w.SegmentWriter = s.NewSegmentWriter(func(number int, data []byte) error {
-		segment := w.segments[number]
-		if segment.IsIndex {
-			return out.emit(fragmentIndex, withoutScheme(segment.URI), data)
-		}
-		return out.emit(fragmentSegment, withoutScheme(segment.URI), data)
-	})
-	return w
+	w := s.NewSegmentWriter(func(int, []byte) error { return nil })
+	w.CopyTo(to)
+	return &segmentFragments{w}
 }
 
 type segmentFragments struct{ *SegmentWriter }

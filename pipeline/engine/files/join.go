@@ -58,6 +58,8 @@ func (j *joiner) add(fragment []byte) (err error) {
 	switch fragment[0] {
 	case fragmentVerbatim:
 		return j.part.write(data)
+	case fragmentContent:
+		return j.appendTo(name, data)
 	case fragmentIndex:
 		j.indexes[name] = append(j.indexes[name], data...)
 		return nil

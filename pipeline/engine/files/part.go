@@ -30,6 +30,8 @@ type PartFile struct {
 	File       *os.File
 	Rows, Size int64
 	Header     int64 // size of the header at the start of every part, in bytes
+	// IsManifest is true if the file lists what has been staged, instead of holding rows.
+	IsManifest bool
 }
 
 // PartWriter writes records to a part of a sink or dlq.

@@ -51,6 +51,7 @@ func (s *Output) HasSegments() bool {
 type SegmentWriter struct {
 	fileGrouper
 	store    func(number int, data []byte) error
+	copy     *fragmentEmitter // may be nil
 	segments []Segment
 
 	uri     string
@@ -93,7 +94,7 @@ func (w *SegmentWriter) startFile(uri string) (err error) {
 
 // segmentBytes limits the size of a segment. A staged chunk can exceed the size that it needs by that much.
 func (s *Output) segmentBytes() int {
-	if s.Block.IsStaged() {
+	if s.Block.IsStaged() && !s.Block.IsStagedTable() {
 		return int(max(s.Block.Connector.Staging.MinChunkBytes/2, 1))
 	}
 	return fragmentBytes
@@ -119,7 +120,13 @@ func (w *SegmentWriter) emit(data []byte, isIndex bool) error {
 	if len(data) == 0 {
 		return nil
 	}
-	w.segments = append(w.segments, Segment{URI: w.uri, Bytes: int64(len(data)), Sum: crc32.ChecksumIEEE(data), IsIndex: isIndex})
+	segment := Segment{URI: w.uri, Bytes: int64(len(data)), Sum: crc32.ChecksumIEEE(data), IsIndex: isIndex}
+	w.segments = append(w.segments, segment)
+	if w.copy != nil {
+		if err := w.copy.emitSegment(segment, data); err != nil {
+			return err
+		}
+	}
 	return w.store(len(w.segments)-1, data)
 }
 

@@ -28,3 +28,9 @@ func (s *StagedSink) fileBytes() int64 {
 	}
 	return numberedFileBytes
 }
+
+// SharesEncoding reports whether an output is a sink whose copy is made from the bytes that it stages, so that its rows
+// are encoded only once. The copy of a table is one file instead of many, and plain records need no encoding.
+func (s *Output) SharesEncoding() bool {
+	return s.Block.KeepsCopy() && !s.Block.IsStagedTable() && !s.IsPlain()
+}

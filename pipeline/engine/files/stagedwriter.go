@@ -21,6 +21,7 @@ type StagedWriter struct {
 	sink     *StagedSink
 	uploader *uploader
 	ordinal  int
+	copy     *fragmentEmitter // may be nil
 
 	uri     string // of the current file, without its number
 	files   int    // number of files with that URI so far
@@ -63,7 +64,7 @@ func (w *StagedWriter) startFile(uri string) (err error) {
 		}
 	}
 	w.files++
-	w.content = &chunkCutter{to: w.uploader, uri: uri}
+	w.content = &chunkCutter{to: w.uploader, uri: uri, copy: w.copy}
 	enc := w.sink.contentEncoder()
 	if w.file, err = newContentWriter(w.sink.Block, enc, w.content); err != nil {
 		return err

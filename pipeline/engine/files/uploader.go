@@ -2,6 +2,7 @@ package files
 
 import (
 	"context"
+	"sync"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -11,10 +12,35 @@ import (
 // StageFunc passes chunks to the connector of a staged sink, like connector.Stager.Stage. It is safe for concurrent use.
 type StageFunc func(ctx context.Context, sink *plan.Block, chunks []connector.Chunk) ([]connector.Receipt, error)
 
+// maxOptionalTries is how often a process tries to stage the same chunks of a sink that keeps a copy.
+const maxOptionalTries = 3
+
+// GivingUp returns a function that repeats a failed call for a sink that keeps a copy. If that does not help, all later
+// calls for the sink fail at once, so that the tasks of a process do not each wait for an unavailable system.
+func (stage StageFunc) GivingUp() StageFunc {
+	var failures sync.Map // by sink name
+	return func(ctx context.Context, sink *plan.Block, chunks []connector.Chunk) ([]connector.Receipt, error) {
+		for try := 1; ; try++ {
+			if err, ok := failures.Load(sink.Name); ok {
+				return nil, err.(error)
+			}
+			receipts, err := stage(ctx, sink, chunks)
+			if err == nil || !sink.KeepsCopy() || ctx.Err() != nil {
+				return receipts, err
+			}
+			if try == maxOptionalTries {
+				failures.Store(sink.Name, err)
+			}
+		}
+	}
+}
+
 // Staged describes what has been staged for a sink.
 type Staged struct {
 	Receipts []connector.Receipt `json:",omitempty"`
 	Bytes    int64               `json:",omitempty"`
+	// Failure is why a sink that keeps a copy has not staged all its chunks. The copy is published instead.
+	Failure string `json:",omitempty"`
 }
 
 // maxBatchChunks limits the chunks of one request, which the connector uploads concurrently.
@@ -55,6 +81,9 @@ func (u *uploader) send() error {
 	}
 	batch, size := u.batch, u.batchBytes
 	u.batch, u.batchBytes = nil, 0
+	if u.staged.Failure != "" {
+		return nil
+	}
 	if first := batch[0]; first.Number > 1 && first.Upload == "" {
 		upload := u.staged.Receipts[len(u.staged.Receipts)-1].Upload
 		for i := 0; i < len(batch) && batch[i].URI == first.URI; i++ {
@@ -69,6 +98,10 @@ func (u *uploader) send() error {
 
 func (u *uploader) stage(batch []connector.Chunk, size int64) error {
 	receipts, err := u.sink.Stage(u.ctx, u.sink.Block, batch)
+	if err != nil && u.sink.Block.KeepsCopy() && u.ctx.Err() == nil {
+		u.staged.Failure = err.Error()
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -114,6 +147,8 @@ type chunkCutter struct {
 	chunks int   // number of chunks so far
 	size   int64 // of the content so far
 	buf    []byte
+	// copy receives each chunk too. It may be nil.
+	copy *fragmentEmitter
 }
 
 // chunkSizeSteps is how many times the size of a file's chunks can double. Small chunks need little memory, but only
@@ -154,5 +189,10 @@ func (c *chunkCutter) cut() error {
 	}
 	data := c.buf
 	c.buf = nil
+	if c.copy != nil {
+		if err := c.copy.emitContent(c.uri, data); err != nil {
+			return err
+		}
+	}
 	return c.to.add(connector.Chunk{URI: c.uri, Number: c.chunks, Data: data})
 }

@@ -31,15 +31,18 @@ type runResult struct {
 }
 
 // runToEnd runs a pipeline until it either succeeds or fails.
-func (u *warehouseUser) runToEnd(pipeline string) (id string, run runResult) {
+func (u *warehouseUser) runToEnd(pipeline string, flags ...string) (id string, run runResult) {
 	u.t.Helper()
-	id = strings.TrimSpace(u.mustRun("run", pipeline, "--herd", "sales"))
+	id = strings.TrimSpace(u.mustRun(append([]string{"run", pipeline, "--herd", "sales"}, flags...)...))
 	_, failure := u.c.Run(u.t.Context(), "watch", id)
 	if err := u.c.CLI.JSON(u.t.Context(), &run, "ps", id); err != nil || (failure != nil) != (run.State == "failed") {
 		u.t.Fatalf("watch returned %v and ps returned %v; want watch to fail if and only if the run failed\n%s", failure, err, u.describeRun(id))
 	}
 	return id, run
 }
+
+// withCopies is a flag with which @parallel makes copies of a slice.
+const withCopies = "--plan-version=4"
 
 // checkRuleFailsRun adds a quality rule to the pipeline's parallel source. The run must fail without a retry, and
 // report that the given number of rows violate the rule.
@@ -116,7 +119,7 @@ Scenario: Shares
 @sink("file://orders-copy.csv", on_error=fail)
 
 @source("file://shares/*.csv", name="parents", on_error=fail) @parallel(2)
-`))
+`), withCopies)
 	var got []string
 	for _, q := range run.Quality {
 		if q.Value != nil {

@@ -15,6 +15,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -37,6 +39,8 @@ type eventLake struct {
 	*lake
 	store  *servers.S3
 	reader *duckdb.Session
+	// onCommit is called before each request with which a publisher looks for an upload.
+	onCommit atomic.Pointer[func()]
 }
 
 func newEventLake(ctx context.Context, t *testing.T) *eventLake {
@@ -51,6 +55,9 @@ func newEventLake(ctx context.Context, t *testing.T) *eventLake {
 	l.endpoint = store.Proxy(t, namespaces.Operator, func(w http.ResponseWriter, r *http.Request) bool {
 		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && from.Addr() == c.Nodes[0].Address {
 			t.Errorf("the control node has sent %s %s", r.Method, r.URL.Path)
+		}
+		if f := l.onCommit.Load(); f != nil && r.Method == http.MethodGet && r.URL.Query().Has("uploadId") {
+			(*f)()
 		}
 		return l.intercept(w, r)
 	})
@@ -89,11 +96,20 @@ func (l *eventLake) writeEvents() {
 
 // submit starts a run that copies the events to a key. rule is an annotation of the source.
 func (l *eventLake) submit(key, rule, taskSize string) (id string) {
-	access := `endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")`
-	file := l.write("copy.dsl", "@language(\"0.5\")\n@affinity(label=\"worker=true\")\nFeature: Copy\n\n"+`@source("s3://lake/events/*.csv.gz", name="events", `+access+" "+rule+"\n\n"+
-		`@sink("s3://lake/`+key+`", name="out", `+access+"\n")
+	file := l.writeCopy("0.5", key, rule)
 	l.mustRun("build", file, "--out", file+".bundle")
 	return strings.TrimSpace(l.mustRun("run", file+".bundle", "--herd", "sales", "--task-size", taskSize))
+}
+
+// submitIn04 is like submit, for language 0.4. The pipeline is compiled for the cluster.
+func (l *eventLake) submitIn04(key, rule, taskSize string) (id string) {
+	return strings.TrimSpace(l.mustRun("run", l.writeCopy("0.4", key, rule), "--herd", "sales", "--task-size", taskSize))
+}
+
+func (l *eventLake) writeCopy(language, key, rule string) (file string) {
+	access := `endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")`
+	return l.write("copy.dsl", `@language("`+language+"\")\n@affinity(label=\"worker=true\")\nFeature: Copy\n\n"+`@source("s3://lake/events/*.csv.gz", name="events", `+access+" "+rule+"\n\n"+
+		`@sink("s3://lake/`+key+`", name="out", `+access+"\n")
 }
 
 // awaitEnd lets a run finish in the given state, and checks that it has left no upload.
@@ -233,4 +249,49 @@ func TestTasksWriteToS3(t *testing.T) {
 		l.awaitEnd(ctx, id, "cancelled")
 		l.checkAbsent("stopped")
 	})
+}
+
+// Under language 0.4, tasks write the sink and store its copy. A small run, and one whose uploads are lost, is published
+// from that copy.
+//
+//test:covers pipeline/tasks pipeline/runtime pipeline/compile/placement controlplane/runs/lifecycle controlplane/services/cluster
+func TestTasksWriteAndKeepACopy(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
+	defer cancel()
+	l := newEventLake(ctx, t)
+	const small = "64Ki"
+	succeed := func(id, dir, artifact string) *v1.Run {
+		t.Helper()
+		run := l.awaitEnd(ctx, id, "succeeded")
+		l.checkRows(dir)
+		l.must(os.MkdirAll(l.store.File("s3://lake/copies/"+dir), 0o755))
+		l.mustRun("artifact", "get", id+"/out", "-o", l.store.File("s3://lake/copies/"+dir+artifact))
+		l.checkRows("copies/" + dir)
+		if out := run.Outputs[0]; len(run.Outputs) != 1 || out.External || out.Rows != eventFiles*eventsPerFile || strings.Contains(run.String(), "..manifest") {
+			t.Errorf("want one stored output, and no manifest: %v", run)
+		}
+		return run
+	}
+	if run := succeed(l.submitIn04("small/events.parquet", "", "32Mi"), "small", "/events.parquet"); run.Scaling != nil {
+		t.Errorf("a small run was resized:\n%s", l.describeRun(run.Id))
+	}
+
+	run := succeed(l.submitIn04("by-day/day={day}/events.parquet", "", small), "by-day", "")
+	if stageNamed(run, "start the large files of out").GetDone() == 0 || stageNamed(run, "store out").GetDone() != 1 {
+		t.Errorf("want tasks that upload and store:\n%s", l.describeRun(run.Id))
+	}
+
+	id := l.submitIn04("refused/day={day}/events.parquet", `@quality("duplicateValues", column=day)`, small)
+	l.awaitEnd(ctx, id, "failed")
+	l.checkAbsent("refused")
+
+	var lose sync.Once
+	l.onCommit.Store(new(func() { lose.Do(func() { l.must(os.RemoveAll(l.store.File("s3://lake/.sgwtmp/multipart"))) }) }))
+	succeed(l.submitIn04("lost/day={day}/events.parquet", "", small), "lost", "")
+	lose.Do(func() { t.Error("no upload was committed") })
+
+	report := l.mustRun("forget", "2026-03-07", "--column", "day", "--herd", "sales", "--dry-run")
+	if strings.Contains(report, "no copy") || strings.Contains(report, "manifest") || !strings.Contains(report, "has published these rows") {
+		t.Errorf("forget does not treat the outputs as stored:\n%s", report)
+	}
 }
