@@ -130,6 +130,9 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 		if len(b.Audiences) > 0 {
 			fmt.Fprintf(w, "%s %s gets tokens for %s\n", b.Kind, b.Name, strings.Join(b.Audiences, ", "))
 		}
+		if audience := b.ConnectorAudience(); audience != "" {
+			fmt.Fprintf(w, "%s %s gets tokens for %s\n", b.Kind, b.Name, audience)
+		}
 		if len(b.Egress) > 0 {
 			fmt.Fprintf(w, "%s %s connects to %s\n", b.Kind, b.Name, strings.Join(b.Egress, ", "))
 		}

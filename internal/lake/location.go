@@ -117,7 +117,7 @@ func PlanS3(ctx context.Context, facts *connector.Facts, bucket string) error {
 	if err != nil {
 		return err
 	}
-	facts.Hosts = append(facts.Hosts, hosts...)
+	facts.Hosts, facts.Audience = append(facts.Hosts, hosts...), server.Audience()
 	maps.Copy(facts.Options, server.Options())
 	return nil
 }

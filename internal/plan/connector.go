@@ -13,6 +13,8 @@ type ConnectorInfo struct {
 	// Hosts lists the addresses that the connector connects to, as sorted host:port strings. They may contain
 	// ${param}.
 	Hosts []string `json:"hosts,omitempty"`
+	// Audience is that of the identity tokens which a cluster issues to the connector. It requires plan version 5.
+	Audience string `json:"audience,omitempty"`
 	// ExactlyOnce is true if each row is delivered to the sink exactly once, even after a failure. Otherwise
 	// delivery is at-least-once.
 	ExactlyOnce bool `json:"once,omitempty"`
@@ -25,6 +27,31 @@ type ConnectorInfo struct {
 	Retry *Retry `json:"retry,omitempty"`
 	// Staging is set for a sink that is written before the commit.
 	Staging *Staging `json:"staging,omitempty"`
+}
+
+// ConnectorAudience returns ConnectorInfo.Audience, or "" if the block has no connector.
+func (b *Block) ConnectorAudience() string {
+	if b.Connector == nil {
+		return ""
+	}
+	return b.Connector.Audience
+}
+
+// HasConnectorIn reports whether one of the block's slices runs its connector.
+func (b *Block) HasConnectorIn(sl *Slice) bool {
+	writesDirectly := b.IsStaged() || b.IsStreaming() && b.Flow.AtLeastOnce
+	return b.Connector != nil && (b.Kind != KindSink || sl.Publish || writesDirectly)
+}
+
+// ConnectorAudiences returns the sorted audiences of the connectors that a slice runs.
+func (p *Plan) ConnectorAudiences(sl *Slice) (audiences []string) {
+	for _, name := range sl.Blocks {
+		if b := p.Find(name); b.HasConnectorIn(sl) && b.Connector.Audience != "" {
+			audiences = append(audiences, b.Connector.Audience)
+		}
+	}
+	slices.Sort(audiences)
+	return slices.Compact(audiences)
 }
 
 // ConnectorMemory is the additional memory, in bytes, given to a slice that runs a connector.

@@ -357,6 +357,7 @@ func (f *partCodec) connectorInfo(o *ConnectorInfo) {
 	}
 	if f.version >= 5 {
 		codeOptional(f, &o.Staging, (*partCodec).staging)
+		f.str(&o.Audience)
 	}
 }
 

@@ -68,5 +68,5 @@ func (p *Plan) demands(sl *Slice) string {
 			secrets = append(secrets, x.withoutPos())
 		}
 	}
-	return fmt.Sprintf("%#v %t %q %q %q %#v", sl.Requires, hardCPULimit, sl.Affinity.Label, sl.Affinity.Domain, slices.Compact(egress), secrets)
+	return fmt.Sprintf("%#v %t %q %q %q %#v %q", sl.Requires, hardCPULimit, sl.Affinity.Label, sl.Affinity.Domain, slices.Compact(egress), secrets, p.ConnectorAudiences(sl))
 }

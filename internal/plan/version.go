@@ -97,7 +97,7 @@ func (b *Block) needsVersion4() bool {
 
 // needsVersion5 reports whether a block has an option that release 0.4 would ignore or misread.
 func (b *Block) needsVersion5() bool {
-	if b.Workers > 0 || b.ManagedTable() != "" || b.Format == BlobFormat {
+	if b.Workers > 0 || b.ManagedTable() != "" || b.Format == BlobFormat || b.ConnectorAudience() != "" {
 		return true
 	}
 	if b.Packages() != nil || b.IsExternal() && len(b.Egress) > 0 {

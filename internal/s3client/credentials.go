@@ -37,17 +37,21 @@ type identity struct {
 	kind string
 	url  string // of the service that issues the credentials
 	role string
+	// audience is set if a cluster issues the token.
+	audience string
 }
 
 // parseIdentity completes the options from the user's environment, because a cluster must know the service's address.
 func parseIdentity(ctx context.Context, options map[string]string, p *Server) (id identity, err error) {
-	id = identity{options[optionCredentials], options[optionCredentialsURL], options[optionRole]}
+	id = identity{options[optionCredentials], options[optionCredentialsURL], options[optionRole], options[optionAudience]}
 	switch kinds := []string{anonymous, webIdentity, container, instance}; {
 	case id.kind != "" && !slices.Contains(kinds, id.kind):
 		// The value may be a key that was meant for a secret, so it is not quoted.
 		return id, connector.InvalidField(optionCredentials, "use "+strings.Join(kinds, " or ")+`, or reference keys with @secret("PATH", as="auth")`, "credentials= has an invalid value")
 	case id.role != "" && id.kind != webIdentity:
 		return id, connector.InvalidField(optionRole, "set credentials=web_identity, or remove this option", "role_arn= applies only to a web identity")
+	case id.audience != "" && id.kind != webIdentity:
+		return id, connector.InvalidField(optionAudience, "set credentials=web_identity, or remove this option", "audience= applies only to a web identity")
 	case id.url != "" && (id.kind == "" || id.kind == anonymous):
 		return id, connector.InvalidField(optionCredentialsURL, "set credentials= to web_identity, container or instance", "credentials_url= applies only to credentials that a service issues")
 	}
@@ -126,13 +130,13 @@ func (id identity) provider(k keys, client aws.HTTPClient, region string) (aws.C
 	case anonymous:
 		return aws.AnonymousCredentials{}, nil
 	case webIdentity:
-		t := token{k.IdentityToken, os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE")}
+		t := token{value: k.IdentityToken, file: os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), fromCluster: id.audience != "" && connector.HasTokens()}
 		if t == (token{}) {
-			return nil, connector.Invalid(`set "IdentityToken" in a secret that is a JSON object, or set AWS_WEB_IDENTITY_TOKEN_FILE`, "a web identity needs a token")
+			return nil, connector.Invalid(`set AWS_WEB_IDENTITY_TOKEN_FILE, or "IdentityToken" in a secret that is a JSON object; in a cluster, audience= requests a token`, "a web identity needs a token")
 		}
 		issuer = stscreds.NewWebIdentityRoleProvider(sts.New(sts.Options{Region: region, BaseEndpoint: &id.url, HTTPClient: client}), id.role, t)
 	case container:
-		t := token{cmp.Or(k.IdentityToken, os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN")), os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")}
+		t := token{value: cmp.Or(k.IdentityToken, os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN")), file: os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")}
 		issuer = endpointcreds.New(id.url, func(o *endpointcreds.Options) { o.HTTPClient, o.AuthorizationTokenProvider = client, t })
 	case instance:
 		issuer = ec2rolecreds.New(func(o *ec2rolecreds.Options) {
@@ -160,11 +164,18 @@ func explainIssuer(err error) error {
 	return &connector.Error{Err: err, Hint: "check that the service is running and that credentials_url= is correct"}
 }
 
-// token is a fixed value, or else the content of a file. The file is read for each request, because its owner replaces it.
-type token struct{ value, file string }
+// token comes from the cluster, or is a fixed value, or else the content of a file. The cluster is asked and the file is
+// read for each request, because both replace their tokens.
+type token struct {
+	fromCluster bool
+	value, file string
+}
 
 // GetToken implements endpointcreds.AuthTokenProvider.
 func (t token) GetToken() (string, error) {
+	if t.fromCluster {
+		return connector.Token()
+	}
 	if t.value != "" || t.file == "" {
 		return t.value, nil
 	}

@@ -245,6 +245,9 @@ func TestIdentityOptions(t *testing.T) {
 		{"credentials=key:secret", "", "invalid value"},
 		{"credentials_url=URL", "", "applies only"},
 		{"role_arn=r", "", "applies only"},
+		{"audience=sts", "", "applies only"},
+		{"credentials=web_identity role_arn=r audience=sts", token, ""},
+		{"credentials=web_identity role_arn=r audience=sts", "", "needs a token"},
 		{"requester_pays=yes", "", "not a boolean"},
 		{"", token, "which nothing uses"},
 	} {

@@ -26,12 +26,13 @@ const (
 	optionCredentials    = "credentials"
 	optionCredentialsURL = "credentials_url"
 	optionRole           = "role_arn"
+	optionAudience       = "audience"
 	optionKMSKey         = "kms_key"
 	optionRequesterPays  = "requester_pays"
 )
 
 // OptionNames lists the options that ParseServer reads, for messages.
-const OptionNames = "endpoint, region, path_style, credentials, credentials_url, role_arn, kms_key, requester_pays"
+const OptionNames = "endpoint, region, path_style, credentials, credentials_url, role_arn, audience, kms_key, requester_pays"
 
 // IsOption reports whether ParseServer reads an option.
 func IsOption(name string) bool { return slices.Contains(strings.Split(OptionNames, ", "), name) }
@@ -84,7 +85,7 @@ func parseFlag(options map[string]string, name string, fallback bool) (bool, err
 func (p *Server) Options() map[string]string {
 	options := map[string]string{
 		optionEndpoint: p.endpoint, optionRegion: p.region, optionPathStyle: strconv.FormatBool(p.pathStyle), optionKMSKey: p.kmsKey,
-		optionCredentials: p.identity.kind, optionCredentialsURL: p.identity.url, optionRole: p.identity.role,
+		optionCredentials: p.identity.kind, optionCredentialsURL: p.identity.url, optionRole: p.identity.role, optionAudience: p.identity.audience,
 	}
 	if p.requesterPays {
 		options[optionRequesterPays] = "true"
@@ -92,6 +93,9 @@ func (p *Server) Options() map[string]string {
 	maps.DeleteFunc(options, func(_, value string) bool { return value == "" })
 	return options
 }
+
+// Audience returns connector.Facts.Audience.
+func (p *Server) Audience() string { return p.identity.audience }
 
 // applyDefaults fills in a missing endpoint and region from the user's AWS configuration.
 func (p *Server) applyDefaults(ctx context.Context, bucket string) error {

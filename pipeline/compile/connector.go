@@ -80,7 +80,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 	}
 	b.Connector = &plan.ConnectorInfo{
 		Options: facts.Options, Hosts: slices.Sorted(slices.Values(facts.Hosts)),
-		ExactlyOnce: facts.Once, Namespace: facts.Namespace, Name: facts.Name,
+		Audience: facts.Audience, ExactlyOnce: facts.Once, Namespace: facts.Namespace, Name: facts.Name,
 	}
 	if hasSecretOption {
 		access.Parse(s.Graph, b)

@@ -73,6 +73,7 @@ type Client struct {
 	log      io.Writer
 	block    string
 	retry    *plan.Retry
+	token    func() (string, error)
 	ranges   atomic.Bool // the source's splits support range reads
 
 	mu  sync.Mutex // serializes requests
@@ -89,6 +90,8 @@ type Options struct {
 	Egress *os.File
 	Files  []*os.File  // the files to publish
 	Retry  *plan.Retry // nil disables retries
+	// Token answers connector.Token. It may be nil.
+	Token func() (string, error)
 }
 
 // New returns a client for an endpoint. The connector process starts on the first request.
@@ -97,7 +100,7 @@ func New(program string, e connector.Endpoint, o Options) (*Client, error) {
 	if err != nil {
 		return nil, errs.E(errs.Internal, "start connector", "%w", err)
 	}
-	c := &Client{program: program, endpoint: raw, files: o.Files, log: o.Log, block: e.Block, retry: o.Retry}
+	c := &Client{program: program, endpoint: raw, files: o.Files, log: o.Log, block: e.Block, retry: o.Retry, token: o.Token}
 	c.dataset = fmt.Sprintf("%q %q %q %t", e.URI, e.Options, e.Auth, e.Follow)
 	if o.Egress != nil {
 		c.files = append(c.files[:len(c.files):len(c.files)], o.Egress)
@@ -142,7 +145,12 @@ func (c *Client) start() error {
 			return errors.Join(err, in.Close(), out.Close())
 		}
 	}
-	if err := cmd.Start(); err != nil {
+	if c.token != nil {
+		err = startWithTokens(cmd, c.token)
+	} else {
+		err = cmd.Start()
+	}
+	if err != nil {
 		return errs.E(errs.Unavailable, "start connector", "%w", err)
 	}
 	c.cmd, c.in, c.out = cmd, in, wire.NewReader(out)

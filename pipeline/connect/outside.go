@@ -27,6 +27,8 @@ type Connectors struct {
 	Log        io.Writer
 	Egress     *os.File    // see Options
 	Prefetcher *Prefetcher // sources that the compiler has already sampled; may be nil
+	// Token returns an identity token for an audience. It is nil outside a cluster.
+	Token func(audience string) (string, error)
 
 	mu      sync.Mutex
 	clients []*Client
@@ -63,7 +65,11 @@ func (o *Connectors) newClient(b *plan.Block, uri string, files ...*os.File) (*C
 			return nil, err
 		}
 	}
-	return New(program, e, Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Connector.Retry})
+	options := Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Connector.Retry}
+	if audience := b.Connector.Audience; audience != "" && o.Token != nil {
+		options.Token = func() (string, error) { return o.Token(audience) }
+	}
+	return New(program, e, options)
 }
 
 func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {

@@ -169,6 +169,7 @@ type slice struct {
 	inputs         map[string]inputFile // by block
 	outputs        map[string]*os.File
 	edges          connections
+	tokens         *tokenCache
 	stepsUseEgress bool // the steps use the egress socket, so connectors do not
 
 	inputBytes int64                  // set by resize
@@ -226,6 +227,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	defer func() { err = errs.Join(err, env.Host.Close()) }()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	s.tokens = &tokenCache{pauses: s.pauses, request: s.out.requestToken, timeout: s.spec.TimeScale.Apply(tokenTimeout), tokens: map[string]cachedToken{}}
 	if err := s.enableTokens(ctx, env, fail); err != nil {
 		return nil, err
 	}
@@ -238,7 +240,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	if err := s.enableEgress(env, fail); err != nil {
 		return nil, err
 	}
-	connectors := s.connectors()
+	connectors := s.connectors(ctx)
 	defer func() { err = errors.Join(err, connectors.Close()) }()
 	switch {
 	case s.spec.List != "":

@@ -24,9 +24,8 @@ func (s *slice) enableTokens(ctx context.Context, env *engine.Env, fail context.
 	if err != nil || len(audiences) == 0 {
 		return err
 	}
-	cache := &tokenCache{pauses: s.pauses, request: s.out.requestToken, timeout: s.spec.TimeScale.Apply(tokenTimeout), tokens: map[string]cachedToken{}}
 	env.Ctx.WithTokens(audiences, func(audience string) (string, error) {
-		jwt, err := cache.get(ctx, audience)
+		jwt, err := s.tokens.get(ctx, audience)
 		if err != nil {
 			fail(err)
 		}

@@ -211,6 +211,8 @@ type Facts struct {
 	// Hosts lists the addresses that the connector connects to, as host:port. In a cluster, no other address is
 	// reachable. A host such as *.example.org matches every name with that suffix.
 	Hosts []string `json:"hosts,omitempty"`
+	// Audience lets the connector call Token in a cluster. It names the system that verifies the tokens.
+	Audience string `json:"audience,omitempty"`
 	// Format is the format of the bytes. If it is empty, the file name in the URI or the format= argument determines
 	// the format.
 	Format string `json:"format,omitempty"`

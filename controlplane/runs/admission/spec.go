@@ -166,6 +166,7 @@ func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.
 		spec.List, spec.Sinks = sl.Blocks[0], sl.Blocks
 		spec.Resume = p.Find(sl.Blocks[0]).Connector.Resume && !slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == sl.Blocks[0] })
 	}
+	spec.ConnectorAudiences = p.ConnectorAudiences(sl)
 	hasConnectorMemory := false
 	for _, name := range sl.Blocks {
 		b := p.Find(name)
@@ -191,8 +192,7 @@ func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.
 				return err
 			}
 		}
-		writesDirectly := b.IsStaged() || b.IsStreaming() && b.Flow.AtLeastOnce
-		if b.Connector == nil || b.Kind == plan.KindSink && !sl.Publish && !writesDirectly || slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == name }) {
+		if !b.HasConnectorIn(sl) || slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == name }) {
 			continue
 		}
 		if b.ReceivesPushes() && slices.ContainsFunc(p.Blocks, func(other plan.Block) bool { return other.URI == b.URI && other.Name != name }) {

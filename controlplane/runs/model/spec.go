@@ -121,6 +121,8 @@ type SliceSpec struct {
 	// issued to.
 	Audiences []string `json:"audiences,omitempty"`
 	TokenStep string   `json:"token_step,omitempty"`
+	// ConnectorAudiences is the same for the slice's connectors, from state version 5 on.
+	ConnectorAudiences []string `json:"connector_audiences,omitempty"`
 	// Providers maps each @llm step of the slice to its provider.
 	Providers map[string]string `json:"providers,omitempty"`
 	// Publish is the sink whose output this slice publishes after the commit. The slice also runs once before the

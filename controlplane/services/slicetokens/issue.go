@@ -46,7 +46,14 @@ func (s *server) Issue(ctx context.Context, req *v1.IssueSliceTokenRequest) (*v1
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(slice.Audiences, req.GetAudience()) {
+	// Escape both names. The pipeline's author chooses them, and must not be able to inject path segments.
+	subject, step := "herd/"+run.Herd+"/pipeline/"+url.PathEscape(run.Name), ""
+	switch {
+	case slices.Contains(slice.Audiences, req.GetAudience()):
+		subject, step = subject+"/step/"+url.PathEscape(slice.TokenStep), slice.TokenStep
+	case slices.Contains(slice.ConnectorAudiences, req.GetAudience()): // They share slices, and so one identity.
+		subject += "/connectors"
+	default:
 		return nil, errs.E(errs.Invalid, "issue token", "slice %s does not declare the audience %q", slice.Name, req.GetAudience()).
 			WithField("audience").WithHint("add @token(%q) to the step", req.GetAudience())
 	}
@@ -61,11 +68,10 @@ func (s *server) Issue(ctx context.Context, req *v1.IssueSliceTokenRequest) (*v1
 	c := claims{
 		Claims: jwt.Claims{
 			Issuer: issuer, Audience: jwt.Audience{req.GetAudience()}, ID: rand.Text(),
-			// Escape both names. The pipeline's author chooses them, and must not be able to inject path segments.
-			Subject:  "herd/" + run.Herd + "/pipeline/" + url.PathEscape(run.Name) + "/step/" + url.PathEscape(slice.TokenStep),
+			Subject:  subject,
 			IssuedAt: jwt.NewNumericDate(now), NotBefore: jwt.NewNumericDate(now.Add(-clockSkew)), Expiry: jwt.NewNumericDate(now.Add(tokenLifetime)),
 		},
-		Herd: run.Herd, Pipeline: run.Name, Step: slice.TokenStep, Run: run.ID, Bundle: run.BundleDigest, SubmittedBy: run.Owner,
+		Herd: run.Herd, Pipeline: run.Name, Step: step, Run: run.ID, Bundle: run.BundleDigest, SubmittedBy: run.Owner,
 	}
 	record := map[string]string{"herd": c.Herd, "run": c.Run, "subject": c.Subject, "audience": req.GetAudience(), "jti": c.ID}
 	if err := s.h.Propose(ctx, cmdIssue, record, "", nil); err != nil {

@@ -33,6 +33,7 @@ func (pl *placer) canShareSlice(a, b *graph.Block) bool {
 		reflect.DeepEqual(a.Metrics, b.Metrics) && canSharePool(a, b) &&
 		!a.Properties().Isolated && !b.Properties().Isolated &&
 		len(a.Audiences)+len(b.Audiences) == 0 && // a token identifies a single step, so a step with @token shares its slice with no other step
+		(!pl.HasGoSteps || a.ConnectorAudience() == b.ConnectorAudience()) && // Go code could request a connector's token.
 		slices.EqualFunc(pl.isolatedSecrets(a), pl.isolatedSecrets(b), func(x, y plan.Secret) bool { return graph.CompareSecrets(x, y) == 0 })
 }
 

@@ -37,8 +37,9 @@ const (
 // eventLake is a cluster of one control node and three workers, with events in S3.
 type eventLake struct {
 	*lake
-	store  *servers.S3
-	reader *duckdb.Session
+	store              *servers.S3
+	reader             *duckdb.Session
+	onlyWorkersConnect atomic.Bool
 	// onCommit is called before each request with which a publisher looks for an upload.
 	onCommit atomic.Pointer[func()]
 }
@@ -52,8 +53,9 @@ func newEventLake(ctx context.Context, t *testing.T) *eventLake {
 	store.Bucket(t, "lake")
 	c := testcluster.Start(t, namespaces.New, namespaces.Config{Dir: t.TempDir(), Program: program, Nodes: 1, Workers: 3, Jobs: true})
 	l := &eventLake{lake: &lake{warehouseUser: &warehouseUser{t: t, dir: t.TempDir(), c: c}, changed: make(chan struct{})}, store: store}
+	l.onlyWorkersConnect.Store(true)
 	l.endpoint = store.Proxy(t, namespaces.Operator, func(w http.ResponseWriter, r *http.Request) bool {
-		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && from.Addr() == c.Nodes[0].Address {
+		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && from.Addr() == c.Nodes[0].Address && l.onlyWorkersConnect.Load() {
 			t.Errorf("the control node has sent %s %s", r.Method, r.URL.Path)
 		}
 		if f := l.onCommit.Load(); f != nil && r.Method == http.MethodGet && r.URL.Query().Has("uploadId") {
