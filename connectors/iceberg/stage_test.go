@@ -250,7 +250,7 @@ func TestStagedRunsIntoTables(t *testing.T) {
 		return n - uint64(runs.Injected["restarts"])
 	}
 	seed := testenv.Uint(t, "RUNINK_SEED", 1)
-	for ; injected() < testenv.Uint(t, "RUNINK_FAULTS", 20); seed++ {
+	for ; injected() < testenv.Uint(t, "RUNINK_FAULTS", 40); seed++ {
 		random, n := rand.New(rand.NewPCG(seed, 3)), seed/3 // Three runs share a table.
 		location, limit, fails := fmt.Sprint("s3://lake/t", n), rows*random.IntN(4)/3, random.IntN(5) == 0
 		mode, quality := []string{modeAppend, modeReplace, upsertBySlot}[random.IntN(3)], ""

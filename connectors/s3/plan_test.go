@@ -21,6 +21,10 @@ func TestStagingInLanguage04(t *testing.T) {
 		t.Fatal(err)
 	}
 	const second = "\n\n" + `@source("file://rows.csv", name="more", on_error=fail)`
+	var many string
+	for i := range 4 {
+		many += fmt.Sprintf("\n\n"+`@sink("s3://b/%d.csv", name="s%[1]d", from=rows, region="x", on_error=fail)`, i)
+	}
 	for name, test := range map[string]struct {
 		runsTasks         bool
 		limit             int
@@ -33,6 +37,7 @@ func TestStagingInLanguage04(t *testing.T) {
 		"older workers":               {false, 5, "", "out.csv", "", false},
 		"a cluster of release 0.4":    {true, 4, "", "out.csv", "", false},
 		"little memory":               {true, 5, " @requires(memory=32Mi)", "out.csv", "", false},
+		"many sinks":                  {true, 5, many, "out.csv", ", from=rows", false},
 		"a column that is named #":    {true, 5, "", "{#}.csv", "", false},
 		"parts from several slices":   {true, 5, second, "out.csv", ", from=[rows, more]", false},
 		"tasks cannot divide the run": {true, 5, "\n\n" + `@step("sample", n=1, on_error=fail)`, "out.csv", "", false},

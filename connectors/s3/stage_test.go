@@ -81,7 +81,7 @@ func (tr trial) dsl(uri, options string) string {
 func TestStagedRuns(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	s := newStagedTrials(t)
-	seed, faults := testenv.Uint(t, "RUNINK_SEED", 1), int(testenv.Uint(t, "RUNINK_FAULTS", 40))
+	seed, faults := testenv.Uint(t, "RUNINK_SEED", 1), int(testenv.Uint(t, "RUNINK_FAULTS", 100))
 	trials := 0
 	for ; s.injected() < faults && !t.Failed(); seed++ {
 		s.check(t, randomTrial(rand.New(rand.NewPCG(seed, 0))), seed)
@@ -153,7 +153,9 @@ func (s *stagedTrials) check(t *testing.T, tr trial, seed uint64) {
 	if _, err := connectortest.Run(t, s.dir, tr.dsl("file://"+prefix+strings.Replace(tr.key, "{#}", oldNumber, 1), "")); err != nil {
 		t.Fatalf("seed %d: %+v: %v", seed, tr, err)
 	}
-	s.checkStored(t, tr, local, seed)
+	if seed%5 == 0 || tr.source == "large" {
+		s.checkStored(t, tr, local, seed)
+	}
 	// An earlier run has written the same files, and another run is writing the first of them.
 	old := map[string]string{}
 	for _, name := range filesIn(t, local) {

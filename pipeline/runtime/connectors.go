@@ -196,7 +196,8 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 			return s.finishPublication(&files.Refusal{Plan: s.plan, Sink: b, Parts: parts, Rows: refused})
 		}
 		s.log.Warn("publication failed", "sink", b.Name, "error", err)
-		if time.Now().After(deadline) {
+		needsCopy := b.KeepsCopy() && parts[0].IsManifest && errs.KindOf(err) == errs.Invalid // The next attempt receives it.
+		if needsCopy || time.Now().After(deadline) {
 			return nil, &operator.BlockError{Block: b.Name, Err: err}
 		}
 		for _, p := range parts {

@@ -50,9 +50,10 @@ type StagedRuns struct {
 	calls  map[*context.CancelFunc]bool
 }
 
+// A run and its checks cost far more than a failure, so each run gets many.
 const (
-	failuresPerRun = 12
-	failureRate    = 0.08
+	failuresPerRun = 40
+	failureRate    = 0.16
 )
 
 var errInjected = errs.E(errs.Unavailable, "", "injected failure")
@@ -103,7 +104,7 @@ func (s *StagedRuns) strikes(kind string, rate float64) bool {
 }
 
 func (s *StagedRuns) maybeKillConnectors() {
-	if !s.strikes("during a request", failureRate/4) {
+	if !s.strikes("during a request", failureRate/8) {
 		return
 	}
 	s.mu.Lock()
@@ -192,7 +193,7 @@ func (r *stagedRun) attempt(ctx context.Context, job engine.Job) (*engine.Outcom
 	defer kill(nil)
 	stage := job.Stage
 	job.Stage = func(ctx context.Context, sink *plan.Block, chunks []connector.Chunk) ([]connector.Receipt, error) {
-		if r.strikes("coordinator", failureRate/8) {
+		if r.strikes("coordinator", failureRate/16) {
 			kill(errInjected)
 		}
 		return stage(ctx, sink, chunks)
@@ -204,7 +205,7 @@ func (r *stagedRun) attempt(ctx context.Context, job engine.Job) (*engine.Outcom
 		}
 		return whole.Run(ctx)
 	}
-	cluster := &taskstest.Cluster{Workers: int(r.seed % 4), Tasks: 10, FailureRate: 0.004, Deaths: 2, DeathRate: 0.02, Seed: r.seed}
+	cluster := &taskstest.Cluster{Workers: int(r.seed % 4), Tasks: 10, FailureRate: 0.01, Deaths: 2, DeathRate: 0.02, Seed: r.seed}
 	outcome, err := r.manifests.RunSlice(ctx, cluster, job)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -217,7 +218,7 @@ func (r *stagedRun) Check(context.Context, *plan.Block, string) error { return n
 
 // Stage implements local.Connectors.
 func (r *stagedRun) Stage(ctx context.Context, b *plan.Block, uri, id string, chunks []connector.Chunk) (receipts []connector.Receipt, err error) {
-	if r.isRefused.Load() || b.KeepsCopy() && r.strikes("staging is refused", failureRate/4) {
+	if r.isRefused.Load() || b.KeepsCopy() && r.strikes("staging is refused", failureRate/16) {
 		r.isRefused.Store(true)
 		return nil, errs.E(errs.Invalid, "", "injected refusal")
 	}
@@ -262,7 +263,7 @@ func (r *stagedRun) publishWithCopy(ctx context.Context, b *plan.Block, uri, id 
 			return err
 		}
 		commit := r.publishing(b, uri, id, files.PartFile{File: f, Size: int64(len(manifest)), IsManifest: true})
-		if !r.strikes("the commit is given up", 2*failureRate) {
+		if !r.strikes("the commit is given up", failureRate) {
 			return r.repeat(ctx, "the commit", commit)
 		}
 		if err := r.settle(); err != nil {

@@ -278,7 +278,12 @@ func TestTasksWriteAndKeepACopy(t *testing.T) {
 		t.Errorf("a small run was resized:\n%s", l.describeRun(run.Id))
 	}
 
-	run := succeed(l.submitIn04("by-day/day={day}/events.parquet", "", small), "by-day", "")
+	if run := succeed(l.submitIn04("parallel/events.parquet", "@parallel(2)", "32Mi"), "parallel", "/events.parquet"); stageNamed(run, "store out").GetDone() != 1 {
+		t.Errorf("want tasks instead of copies:\n%s", l.describeRun(run.Id))
+	}
+
+	const inAnotherSlice = "\n\n" + `@step("filter", where="id >= 0", on_error=fail) @requires(cpu=0.2)`
+	run := succeed(l.submitIn04("by-day/day={day}/events.parquet", inAnotherSlice, small), "by-day", "")
 	if stageNamed(run, "start the large files of out").GetDone() == 0 || stageNamed(run, "store out").GetDone() != 1 {
 		t.Errorf("want tasks that upload and store:\n%s", l.describeRun(run.Id))
 	}
@@ -292,8 +297,8 @@ func TestTasksWriteAndKeepACopy(t *testing.T) {
 	succeed(l.submitIn04("lost/day={day}/events.parquet", "", small), "lost", "")
 	lose.Do(func() { t.Error("no upload was committed") })
 
-	report := l.mustRun("forget", "2026-03-07", "--column", "day", "--herd", "sales", "--dry-run")
-	if strings.Contains(report, "no copy") || strings.Contains(report, "manifest") || !strings.Contains(report, "has published these rows") {
-		t.Errorf("forget does not treat the outputs as stored:\n%s", report)
+	report, err := l.c.CLI.Cmd(ctx, "forget", "2026-03-07", "--column", "day", "--herd", "sales", "--dry-run").CombinedOutput()
+	if err != nil || bytes.Contains(report, []byte("no copy")) || bytes.Contains(report, []byte("manifest")) || !bytes.Contains(report, []byte("would delete: output rows 23856,")) {
+		t.Errorf("forget: %v; want it to find the rows of four stored outputs:\n%s", err, report)
 	}
 }
