@@ -67,6 +67,9 @@ func (l *eventLake) checkArtifacts(id, condition string) {
 		l.mustRun("artifact", "get", id+"/"+sink.name, "-o", target)
 		l.checkPeople(fmt.Sprintf(sink.read, target), condition)
 	}
+	copied := l.t.TempDir()
+	l.mustRun("artifact", "get", id+"/published", "-o", copied)
+	l.checkPeople(duckdb.Quote(copied+"/**/*.parquet"), condition)
 	target := filepath.Join(l.t.TempDir(), "table.parquet")
 	l.mustRun("sql", "FROM read('table://people')", "--herd", "sales", "--out", target)
 	l.checkPeople(duckdb.Quote(target), condition)
@@ -75,9 +78,9 @@ func (l *eventLake) checkArtifacts(id, condition string) {
 func (l *eventLake) awaitPeople(ctx context.Context, id string) *v1.Run {
 	l.t.Helper()
 	run := l.awaitEnd(ctx, id, "succeeded")
-	for _, sink := range []string{"binary", "many", "published"} {
-		if stageNamed(run, "encode "+sink).GetTasks() < 2 {
-			l.t.Errorf("want several tasks that encode %s:\n%s", sink, l.describeRun(id))
+	for _, stage := range []string{"encode binary", "encode many", "encode the large files of published"} {
+		if stageNamed(run, stage).GetTasks() < 2 {
+			l.t.Errorf("want several tasks that %s:\n%s", stage, l.describeRun(id))
 		}
 	}
 	for _, o := range run.Outputs {
