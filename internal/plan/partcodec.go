@@ -357,6 +357,7 @@ func (f *partCodec) connectorInfo(o *ConnectorInfo) {
 	}
 	if f.version >= 5 {
 		codeOptional(f, &o.Staging, (*partCodec).staging)
+		f.str(&o.Audience)
 	}
 }
 
@@ -364,6 +365,7 @@ func (f *partCodec) staging(s *Staging) {
 	f.int(&s.MaxChunks)
 	f.int64(&s.MinChunkBytes)
 	f.bool(&s.PrefersPublish)
+	f.bool(&s.KeepsCopy)
 }
 
 func (f *partCodec) step(s *Step) {

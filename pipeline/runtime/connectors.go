@@ -31,8 +31,9 @@ const (
 )
 
 // connectors returns the object that runs connectors for the slice's sources and sinks.
-func (s *slice) connectors() *connect.Connectors {
+func (s *slice) connectors(ctx context.Context) *connect.Connectors {
 	o := &connect.Connectors{Plan: s.plan, Params: s.spec.Params, Secrets: make(map[string]string, len(s.spec.Auth)), Log: os.Stderr}
+	o.Token = func(audience string) (string, error) { return s.tokens.get(ctx, audience) }
 	for path, value := range s.spec.Auth {
 		o.Secrets[path] = string(value)
 	}
@@ -164,7 +165,7 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 	if err != nil {
 		return nil, err
 	}
-	if s.spec.Abort {
+	if s.spec.Abort && len(s.spec.Inputs) == 0 {
 		if err := o.Abort(ctx, b, uri, s.publicationID(b)); err != nil {
 			return nil, &operator.BlockError{Block: b.Name, Err: err}
 		}
@@ -188,11 +189,15 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 	id := s.publicationID(b)
 	for deadline := time.Now().Add(s.spec.TimeScale.Apply(publishTimeout)); ; {
 		refused, err := o.Publish(ctx, b, uri, id, parts)
+		if err == nil && s.spec.Abort {
+			err = s.discardUnused(ctx, o, b, uri)
+		}
 		if err == nil {
 			return s.finishPublication(&files.Refusal{Plan: s.plan, Sink: b, Parts: parts, Rows: refused})
 		}
 		s.log.Warn("publication failed", "sink", b.Name, "error", err)
-		if time.Now().After(deadline) {
+		needsCopy := b.KeepsCopy() && parts[0].IsManifest && errs.KindOf(err) == errs.Invalid // The next attempt receives it.
+		if needsCopy || time.Now().After(deadline) {
 			return nil, &operator.BlockError{Block: b.Name, Err: err}
 		}
 		for _, p := range parts {
@@ -206,6 +211,16 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// discardUnused removes what tasks have staged for a sink that has been published from its copy.
+func (s *slice) discardUnused(ctx context.Context, o *connect.Connectors, b *plan.Block, uri string) error {
+	err := o.Abort(ctx, b, uri, s.publicationID(b))
+	if errs.KindOf(err) == errs.Invalid { // The rows are published, and no retry would help.
+		s.log.Warn("cannot remove the files that tasks may have staged", "sink", b.Name, "error", err, "hint", errs.HintOf(err))
+		return nil
+	}
+	return err
 }
 
 // finishPublication builds the Done message for a publication. It writes the rows that the external system rejected
@@ -242,7 +257,7 @@ func (s *slice) openParts(b *plan.Block) ([]files.PartFile, error) {
 		if err != nil {
 			return out, err
 		}
-		p := files.PartFile{File: f, Rows: in.Rows, Size: in.Size}
+		p := files.PartFile{File: f, Rows: in.Rows, Size: in.Size, IsManifest: b.IsOnlyStaged() || in.Block == plan.ManifestOutput(b.Name)}
 		if b.Format == csv.Def.Name && len(s.spec.Inputs) > 1 {
 			if p.Header, err = csvHeaderSize(f); err != nil {
 				return append(out, p), errs.E(errs.Corrupt, "publish", "%s: %w", in.Block, err)

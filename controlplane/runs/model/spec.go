@@ -89,8 +89,9 @@ type Sink struct {
 	URI   string `json:"uri"`
 	// Rejected marks a dead-letter file. The content of its rows is sealed (encrypted).
 	Rejected bool `json:"rejected,omitempty"`
-	// Staged marks a sink with plan.Staging, from state version 5 on.
-	Staged bool `json:"staged,omitempty"`
+	// From state version 5 on, Staged marks a sink whose parts are manifests, and KeepsCopy one with plan.Staging.KeepsCopy.
+	Staged    bool `json:"staged,omitempty"`
+	KeepsCopy bool `json:"keeps_copy,omitempty"`
 }
 
 // SliceSpec holds the parts of the plan that are needed to place and assign a slice.
@@ -120,6 +121,8 @@ type SliceSpec struct {
 	// issued to.
 	Audiences []string `json:"audiences,omitempty"`
 	TokenStep string   `json:"token_step,omitempty"`
+	// ConnectorAudiences is the same for the slice's connectors, from state version 5 on.
+	ConnectorAudiences []string `json:"connector_audiences,omitempty"`
 	// Providers maps each @llm step of the slice to its provider.
 	Providers map[string]string `json:"providers,omitempty"`
 	// Publish is the sink whose output this slice publishes after the commit. The slice also runs once before the
