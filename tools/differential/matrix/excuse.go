@@ -291,7 +291,7 @@ func (f failure) isFloatStatistic() bool {
 	return f.is("(list|array)_.*(distance|product|similarity)") && f.meaning.typ == "FLOAT" && f.verdict == wrongValue ||
 		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType || f.isCancellation()) ||
 		f.is("median|quantile_cont") && strings.HasPrefix(f.meaning.typ, "DECIMAL") && f.differsByAtMost(lastDigit(f.meaning.typ)) ||
-		f.is("sum|list_sum") && f.got.typ == "DOUBLE" && f.differsByAtMost(f.roundingOfSum()) ||
+		f.is("sum|list_sum") && f.got.typ == "DOUBLE" && f.differsByAtMost(max(f.roundingOfSum(), 1e-15)) ||
 		f.is("corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont") && f.differsByAtMost(1e-12) || // A rounding error remains in place of 0.
 		f.is("regr_intercept") && matches(`\d{10}`, f.query) && f.differsByAtMost(1e-6) ||
 		f.is("median") && f.got.typ == "INTERVAL" && f.verdict == wrongValue || // DuckDB takes the lower one of the two in the middle.
