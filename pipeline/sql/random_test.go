@@ -150,6 +150,18 @@ func (g *generator) statistics() logical.Statistics {
 	return falseStatistics{logical.RowCount(math.Pow10(1 + 3*g.IntN(3))), math.Pow10(1 + g.IntN(4)), math.Pow10(-3 * g.IntN(2))}
 }
 
+func TestMovedConditionsKeepTheirGuards(t *testing.T) {
+	d := newDatabase(t, map[string]string{"r": "FROM (VALUES (1, 1), (2, 9000000000000000000), (2, 0), (1, 5)) v (a, b)"})
+	const with = "WITH w AS (SELECT a, b, count(*) AS n FROM r GROUP BY a, b) "
+	for query, want := range map[string]string{
+		with + "SELECT count(*) FROM (FROM w WHERE a = 1 AND b * 10 > 0 UNION ALL FROM w WHERE a = 2 AND b > 0)":    "3",
+		with + "SELECT count(*) FROM (FROM w WHERE a = 1 AND 0 < b + b UNION ALL FROM w WHERE a = 1 + 1 AND b = 0)": "3",
+		"SELECT count(*) FROM (FROM r WHERE a = 1) x LEFT JOIN r y ON x.b = y.b WHERE x.b * 10 > 0":                 "2",
+	} {
+		d.compare(t, query, [][]*string{{&want}})
+	}
+}
+
 func TestRandomQueries(t *testing.T) {
 	d := newDatabase(t, map[string]string{
 		"r": "FROM (VALUES (1, 1, 0), (1, 2, NULL), (2, NULL, 1), (NULL, 3, 3), (3, 0, 2), (1, 1, 0)) v (a, b, c)",

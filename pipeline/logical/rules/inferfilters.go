@@ -36,9 +36,19 @@ func (g *joinGraph) withTransitiveFilters(conditions []*logical.Expr) []*logical
 func conditionsOn(column *logical.Column, conditions []*logical.Expr) []*logical.Expr {
 	own, _ := partition(conditions, func(c *logical.Expr) bool {
 		return slices.Equal(logical.ColumnsOf(c), []*logical.Column{column}) &&
-			!c.Contains(func(part *logical.Expr) bool { return part.Call != nil && part.Call.Volatile })
+			!c.Contains(func(part *logical.Expr) bool { return part.Call != nil && part.Call.Volatile }) && !dependsOnGuards(c)
 	})
 	return own
+}
+
+// dependsOnGuards reports whether a condition can fail for some rows, which the conditions beside it may remove. In
+// `year = 2000 + 1`, only a constant can fail.
+func dependsOnGuards(c *logical.Expr) bool {
+	if !c.CanFail || c.Constant {
+		return false
+	}
+	isComparison := slices.Contains([]string{"=", "<>", "<", "<=", ">", ">="}, logical.Infix(c))
+	return !isComparison && c.Op != logical.OpAnd && c.Op != logical.OpOr || slices.ContainsFunc(c.Args, dependsOnGuards)
 }
 
 // acrossKeys returns conditions for the right side of a left, semi or anti join. A row that fails one could match only
@@ -49,11 +59,8 @@ func acrossKeys(on []*logical.Expr, right *logical.ColumnSet, conditions []*logi
 		if !isKey || r.Op != logical.OpColumn || l.Op != logical.OpColumn || r.Type != l.Type || !hasIdenticalEquals(r.Type) {
 			continue
 		}
-		for _, c := range conditionsOn(l.Column, conditions) {
-			if !c.CanFail {
-				inferred = append(inferred, c.Rewrite(logical.Replacing([]*logical.Column{l.Column}, []*logical.Column{r.Column})))
-			}
-		}
+		toRight := logical.Replacing([]*logical.Column{l.Column}, []*logical.Column{r.Column})
+		inferred = append(inferred, logical.RewriteAll(conditionsOn(l.Column, conditions), toRight)...)
 	}
 	return inferred
 }
