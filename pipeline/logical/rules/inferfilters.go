@@ -32,23 +32,13 @@ func (g *joinGraph) withTransitiveFilters(conditions []*logical.Expr) []*logical
 	return conditions
 }
 
-// conditionsOn returns the conditions that read only one column, and that may be tested a second time elsewhere.
+// conditionsOn returns the conditions that read only one column, and that may be tested on other rows too. One that can
+// fail may rely on the conditions beside it.
 func conditionsOn(column *logical.Column, conditions []*logical.Expr) []*logical.Expr {
 	own, _ := partition(conditions, func(c *logical.Expr) bool {
-		return slices.Equal(logical.ColumnsOf(c), []*logical.Column{column}) &&
-			!c.Contains(func(part *logical.Expr) bool { return part.Call != nil && part.Call.Volatile }) && !dependsOnGuards(c)
+		return !c.CanFail && slices.Equal(logical.ColumnsOf(c), []*logical.Column{column})
 	})
 	return own
-}
-
-// dependsOnGuards reports whether a condition can fail for some rows, which the conditions beside it may remove. In
-// `year = 2000 + 1`, only a constant can fail.
-func dependsOnGuards(c *logical.Expr) bool {
-	if !c.CanFail || c.Constant {
-		return false
-	}
-	isComparison := slices.Contains([]string{"=", "<>", "<", "<=", ">", ">="}, logical.Infix(c))
-	return !isComparison && c.Op != logical.OpAnd && c.Op != logical.OpOr || slices.ContainsFunc(c.Args, dependsOnGuards)
 }
 
 // acrossKeys returns conditions for the right side of a left, semi or anti join. A row that fails one could match only

@@ -60,7 +60,8 @@ var ruleProbes = map[rules.Rule]*probe{
 	},
 	rules.FilterSharedResults: {
 		name: "two readers", applies: hasTextForm,
-		sql: "WITH g AS (SELECT v, min(id) AS id FROM t GROUP BY v) SELECT a.id * 100 + coalesce(b.id, 0) AS id, b.v FROM g a LEFT JOIN g b ON b.v IS NULL AND b.id > 1 WHERE a.v = $constant",
+		sql: "SELECT id, v FROM (WITH g AS (SELECT v, min(id) AS id FROM t GROUP BY v) " +
+			"SELECT id, v FROM g WHERE v = $constant AND id > 0 UNION ALL SELECT id + 100, v FROM g WHERE v IS NULL AND id > 1) u",
 	},
 	rules.ExtractMembers: {
 		name: "late part", applies: (*dataType).nested,
