@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/runink/runink/agent/cache"
+	"github.com/runink/runink/agent/direct"
 	"github.com/runink/runink/agent/hardware"
 	"github.com/runink/runink/agent/job"
 	"github.com/runink/runink/agent/pipeline"
@@ -48,6 +49,7 @@ type Agent struct {
 	metrics   *telemetry.Metrics
 	jobs      *job.Runner
 	pipelines *pipeline.Runner
+	direct    *direct.Router
 
 	gpuMonitor *hardware.GPUMonitor
 
@@ -137,6 +139,7 @@ func (a *Agent) openComponents() (err error) {
 		Node: a.node, Dir: cfg.Dir, Keeper: cfg.Keeper, Logs: a.logs, Log: cfg.Log,
 		Status: a.reporter.status, DialServer: cfg.DialServer, Certificates: cfg.Certificates, GPUs: a.gpuMonitor.Gauges,
 	}
+	a.direct = direct.New(direct.Config{TLS: cfg.Jobs.Peers, NodeOf: a.peers.nodeOf, TimeScale: cfg.TimeScale, Log: cfg.Log})
 	a.pipelines = &pipeline.Runner{
 		Node: a.node, Blobs: &a.blobs, Cache: a.cache, GPUs: a.gpus, Systems: a.jobs, Metrics: a.metrics, Relay: cfg.Relay,
 		ScratchDir: cfg.ScratchDir, HostSystem: cfg.HostSystem, TimeScale: cfg.TimeScale, Log: cfg.Log,

@@ -268,6 +268,7 @@ func (t *attempt) supervise(ctx context.Context, att *keeper.Attachment) (*keepe
 		wg.Go(func() { logErr <- t.killOnError(ctx, t.logs.Capture(ctx, name, pipe, await)) })
 	}
 	defer t.followIdleCPU(ctx)()
+	defer t.serveDirect(ctx, att.PidFD)()
 	onMessage, stop := t.work.Serve(ctx, att.PidFD)
 	defer stop()
 	chanErr := make(chan error, 1)

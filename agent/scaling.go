@@ -33,6 +33,7 @@ func (t *attempt) setPeers(assignment *apiv1.SliceAssignment) error {
 	if err := t.Update(func(r *workload.Record) { r.Peers = peers }); err != nil {
 		t.log.Warn("failed to save attempt record", "err", err)
 	}
+	t.a.direct.Recheck(link.Address)
 	return nil
 }
 

@@ -7,9 +7,11 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/runink/runink/agent/direct"
 )
 
-// ServeMetrics serves /metrics, the node's systems and its jobs' ports over mutual TLS on l, until ctx is done.
+// ServeMetrics serves /metrics, the node's systems, its jobs' ports and its slices' shuffles over mutual TLS on l, until ctx is done.
 func (a *Agent) ServeMetrics(ctx context.Context, l net.Listener, cfg *tls.Config) error {
 	metrics, err := a.metrics.Handler()
 	if err != nil {
@@ -17,6 +19,7 @@ func (a *Agent) ServeMetrics(ctx context.Context, l net.Listener, cfg *tls.Confi
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", metrics)
+	mux.Handle(direct.Route, a.direct)
 	a.jobs.AddRoutes(mux)
 	srv := &http.Server{
 		Handler: mux, ReadHeaderTimeout: a.cfg.TimeScale.Apply(5 * time.Second), IdleTimeout: a.cfg.TimeScale.Apply(time.Minute),

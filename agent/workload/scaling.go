@@ -1,8 +1,11 @@
 package workload
 
 import (
+	"bytes"
 	"cmp"
 	"net"
+	"net/netip"
+	"slices"
 	"strconv"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -30,6 +33,17 @@ func PlanSlice(assignment *apiv1.SliceAssignment) string {
 type Peers struct {
 	Addresses []byte           `json:"addresses"` // as in SliceScaling.peers
 	Workers   []slicechan.Peer `json:"workers,omitempty"`
+}
+
+// Has reports whether an address belongs to one of the peers.
+func (p *Peers) Has(address netip.Addr) bool {
+	wanted := address.As16()
+	for b := range slices.Chunk(p.Addresses, len(wanted)) {
+		if bytes.Equal(b, wanted[:]) {
+			return true
+		}
+	}
+	return false
 }
 
 // PeersOf returns the peers of a coordinator or worker, and nil for any other slice.

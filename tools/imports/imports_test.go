@@ -47,6 +47,7 @@ var matrix = []rule{
 	{"agent/hardware", []string{"api", "internal", "slice", "agent/statedisk"}},
 	{"agent/cache", []string{"internal", "agent/hardware", "agent/statedisk"}},
 	{"agent/telemetry", []string{"api", "internal", "slice", "agent/statedisk"}},
+	{"agent/direct", []string{"internal"}},
 	{"agent/workload", []string{"api", "internal", "slice"}},
 	{"agent/pipeline", []string{"api", "internal", "slice", "agent/cache", "agent/hardware", "agent/statedisk", "agent/telemetry", "agent/workload"}},
 	{"agent/job", []string{"api", "internal", "slice", "agent/hardware", "agent/ports", "agent/statedisk", "agent/systems", "agent/workload"}},

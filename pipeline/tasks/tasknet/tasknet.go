@@ -1,8 +1,8 @@
 // Package tasknet connects the coordinator and the workers of a run with HTTP/2 over mutual TLS.
 //
-// Two processes have one connection in each direction, and every request has its own flow control. A process accepts
-// only the slices of its own run, and tasks only from its coordinator, which only a later epoch of the same slice can
-// replace.
+// Two processes have one connection in each direction, and further ones for shuffle files (direct.go). Every request has
+// its own flow control. A process accepts only the slices of its own run, and tasks only from its coordinator, which
+// only a later epoch of the same slice can replace.
 package tasknet
 
 import (
@@ -247,13 +247,19 @@ func (n *network) Dial(p tasks.Peer) tasks.Client {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.clients[p] == nil {
-		n.clients[p] = &client{url: "https://" + p.Address, transport: &http.Transport{
-			DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return n.connect(ctx, p) },
-			TLSClientConfig: n.identity.Client(n.uriOf(p)),
-			Protocols:       onlyHTTP2(), HTTP2: n.http2(), MaxConnsPerHost: 1, DisableCompression: true,
-		}}
+		tunnel := n.transportTo(p, func(ctx context.Context) (net.Conn, error) { return n.connect(ctx, p) })
+		n.clients[p] = &client{caller: caller{"https://" + p.Address, tunnel}, lanes: lanes{network: n, peer: p}}
 	}
 	return n.clients[p]
+}
+
+// transportTo returns a transport that has one connection to a peer.
+func (n *network) transportTo(p tasks.Peer, dial func(context.Context) (net.Conn, error)) *http.Transport {
+	return &http.Transport{
+		DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+		TLSClientConfig: n.identity.Client(n.uriOf(p)),
+		Protocols:       onlyHTTP2(), HTTP2: n.http2(), MaxConnsPerHost: 1, DisableCompression: true,
+	}
 }
 
 // handshakeLead is how long a worker lets another worker connect first.
@@ -289,18 +295,25 @@ func (n *network) Close() error {
 	defer n.mu.Unlock()
 	for _, c := range n.clients {
 		c.transport.CloseIdleConnections()
+		c.lanes.closeIdle()
 	}
 	return err
 }
 
 // client implements tasks.Client.
 type client struct {
+	caller // in the tunnel
+	lanes  lanes
+}
+
+// caller sends requests over one connection.
+type caller struct {
 	url       string
 	transport *http.Transport
 }
 
 // post sends a request. The caller must close the body of the response.
-func (c *client) post(ctx context.Context, path string, body any) (*http.Response, error) {
+func (c caller) post(ctx context.Context, path string, body any) (*http.Response, error) {
 	encoded, err := json.Marshal(body)
 	if err != nil {
 		return nil, err
@@ -379,12 +392,7 @@ func (c *client) Locate(ctx context.Context, stage int, channel engine.Channel) 
 	return call[*tasks.Locations](ctx, c, "/locate", locateRequest{stage, channel})
 }
 
-// Fetch implements tasks.Client.
-func (c *client) Fetch(ctx context.Context, ids []shuffle.ID, partition int) (io.ReadCloser, error) {
-	return c.open(ctx, "/fetch", fetchRequest{ids, partition})
-}
-
-func (c *client) open(ctx context.Context, path string, body any) (io.ReadCloser, error) {
+func (c caller) open(ctx context.Context, path string, body any) (io.ReadCloser, error) {
 	res, err := c.post(ctx, path, body)
 	if err != nil {
 		return nil, err

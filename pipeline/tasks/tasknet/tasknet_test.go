@@ -31,6 +31,9 @@ func (server) Run(_ context.Context, req *tasks.Request, started func()) (*tasks
 }
 
 func (server) Fetch(_ context.Context, _ []shuffle.ID, partition int) (io.ReadCloser, error) {
+	if partition == largePartition {
+		return io.NopCloser(strings.NewReader(largeOutput)), nil
+	}
 	if partition == 1 {
 		return io.NopCloser(io.MultiReader(strings.NewReader("some"), iotest.ErrReader(errors.New("bad sector")))), nil
 	}
