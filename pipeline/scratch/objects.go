@@ -326,6 +326,19 @@ func (f *objectFile) WriteAt(data []byte, off int64) (n int, _ error) {
 	return n, nil
 }
 
+func (f *objectFile) Discard(block int) error {
+	const pagesPerBlock = BlockSize / pageSize
+	s := f.space
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range f.pages[block*pagesPerBlock:][:pagesPerBlock] {
+		s.uncache(p)
+		s.detach(p)
+		p.data, p.size = nil, 0
+	}
+	return nil
+}
+
 func (f *objectFile) Close() error {
 	s := f.space
 	s.mu.Lock()

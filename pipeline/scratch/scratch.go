@@ -11,6 +11,8 @@ import (
 	"io"
 	"os"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -25,6 +27,17 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
+	// Discard frees the block with the given number, which must have been written completely. It counts as a write.
+	// Afterwards, the block must not be written, and reading it either fails or returns zeros.
+	Discard(block int) error
+}
+
+// BlockSize is the unit of File.Discard. It matches the size of the engine's reads and writes.
+const BlockSize = 256 << 10
+
+// punch returns a block of a file to the file system.
+func punch(f *os.File, block int64) error {
+	return os.NewSyscallError("fallocate", unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, block*BlockSize, BlockSize))
 }
 
 // dirSpace is a Space that creates a separate operating system file for each File.
@@ -74,4 +87,11 @@ func (f dirFile) WriteAt(p []byte, off int64) (int, error) {
 		err = errs.E(errs.Exhausted, "", "%w", err).WithHint("%s", f.hint)
 	}
 	return n, err
+}
+
+func (f dirFile) Discard(block int) error {
+	if err := punch(f.File, int64(block)); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil // The block is freed with the file.
 }

@@ -46,7 +46,7 @@ func write(space Space, r *rand.Rand, n int) (File, []byte, error) {
 	}
 	w := io.NewOffsetWriter(f, 0)
 	for at := 0; at < n; {
-		k := min(1+r.IntN(3*blockSize/2), n-at)
+		k := min(1+r.IntN(3*BlockSize/2), n-at)
 		if _, err := w.Write(data[at : at+k]); err != nil {
 			return nil, nil, err
 		}
@@ -65,7 +65,7 @@ func TestConcurrentFiles(t *testing.T) {
 				wg.Go(func() {
 					r := rand.New(rand.NewPCG(worker, 1))
 					for range 12 {
-						f, want, err := write(space, r, r.IntN(6*blockSize))
+						f, want, err := write(space, r, r.IntN(6*BlockSize))
 						if err != nil {
 							t.Error(err)
 							return
@@ -94,12 +94,12 @@ func TestConcurrentFiles(t *testing.T) {
 func TestSpaceIsReused(t *testing.T) {
 	space, file := newSharedSpace(t, 0)
 	r := rand.New(rand.NewPCG(1, 1))
-	openFile, want, err := write(space, r, 2*blockSize)
+	openFile, want, err := write(space, r, 2*BlockSize)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 5 {
-		f, _, err := write(space, r, 7*blockSize)
+		f, _, err := write(space, r, 7*BlockSize)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,8 +107,8 @@ func TestSpaceIsReused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := sizeOf(t, file); n != 9*blockSize {
-		t.Errorf("the backing file has %d bytes, want %d", n, 9*blockSize)
+	if n := sizeOf(t, file); n != 9*BlockSize {
+		t.Errorf("the backing file has %d bytes, want %d", n, 9*BlockSize)
 	}
 	got := make([]byte, len(want))
 	if _, err := openFile.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
@@ -126,7 +126,7 @@ func TestSpaceIsReused(t *testing.T) {
 func TestOutOfSpace(t *testing.T) {
 	wantExhausted := func(t *testing.T, space Space, hint string) {
 		t.Helper()
-		_, _, err := write(space, rand.New(rand.NewPCG(1, 1)), 3*blockSize)
+		_, _, err := write(space, rand.New(rand.NewPCG(1, 1)), 3*BlockSize)
 		if !errors.Is(err, errs.Exhausted) || errs.HintOf(err) != hint {
 			t.Errorf("write() = %v with hint %q, want errs.Exhausted with hint %q", err, errs.HintOf(err), hint)
 		}
@@ -144,7 +144,7 @@ func TestOutOfSpace(t *testing.T) {
 		if err := unix.Getrlimit(unix.RLIMIT_FSIZE, &old); err != nil {
 			t.Fatal(err)
 		}
-		if err := unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 2*blockSize + 1, Max: old.Max}); err != nil {
+		if err := unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 2*BlockSize + 1, Max: old.Max}); err != nil {
 			t.Fatal(err)
 		}
 		defer func() {
@@ -159,4 +159,35 @@ func TestOutOfSpace(t *testing.T) {
 	t.Run("missing directory", func(t *testing.T) {
 		wantExhausted(t, Dir(filepath.Join(t.TempDir(), "none")), "set TMPDIR to a writable directory")
 	})
+}
+
+func TestDiscard(t *testing.T) {
+	inFile, backing := newSharedSpace(t, 0)
+	inObjects, _ := newObjectSpace(t, 16)
+	for name, space := range map[string]Space{"file": inFile, "directory": Dir(t.TempDir()), "objects": inObjects} {
+		t.Run(name, func(t *testing.T) {
+			r := rand.New(rand.NewPCG(1, 1))
+			f, want, err := write(space, r, 6*BlockSize)
+			if err := errors.Join(err, f.Discard(1), f.Discard(4)); err != nil {
+				t.Fatal(err)
+			}
+			other, _, err := write(space, r, 2*BlockSize)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for block := range 6 {
+				got := make([]byte, BlockSize)
+				_, err := f.ReadAt(got, int64(block)*BlockSize)
+				if isKept := block != 1 && block != 4; isKept != (err == nil && bytes.Equal(got, want[block*BlockSize:][:BlockSize])) {
+					t.Errorf("block %d is kept: %t, but reading it gives %v", block, isKept, err)
+				}
+			}
+			if size := sizeOf(t, backing); space == inFile && size != 6*BlockSize {
+				t.Errorf("the backing file has %d bytes, want the discarded blocks to be reused", size)
+			}
+			if err := errors.Join(f.Close(), other.Close()); err != nil || sizeOf(t, backing) != 0 {
+				t.Errorf("the backing file still has %d bytes: %v", sizeOf(t, backing), err)
+			}
+		})
+	}
 }

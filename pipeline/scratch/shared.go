@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"sync"
@@ -13,9 +14,6 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// blockSize matches the size of the engine's reads and writes.
-const blockSize = 256 << 10
-
 // sharedSpace is a Space inside a single backing file. On a cluster, that file is a slice's only access to the disk.
 // Each File is a list of blocks in the backing file.
 type sharedSpace struct {
@@ -24,6 +22,7 @@ type sharedSpace struct {
 
 	mu         sync.Mutex
 	free       []uint32 // blocks of closed files, reused in LIFO order
+	holes      []uint32 // unused blocks that have been returned to the file system
 	blockCount uint32   // number of blocks in the backing file
 }
 
@@ -47,8 +46,13 @@ func (s *sharedSpace) allocBlock() (uint32, error) {
 	if err := unix.Fstatfs(int(s.file.Fd()), &fs); err != nil {
 		return 0, errs.E(errs.Internal, "", "check free space: %w", err)
 	}
-	if free := int64(fs.Bavail) * fs.Bsize; free < s.minFree+blockSize {
+	if free := int64(fs.Bavail) * fs.Bsize; free < s.minFree+BlockSize {
 		return 0, noSpaceError(fmt.Errorf("the node's disk has %d MiB free, and temporary files must leave %d MiB free", free>>20, s.minFree>>20))
+	}
+	if n := len(s.holes) - 1; n >= 0 {
+		b := s.holes[n]
+		s.holes = s.holes[:n]
+		return b, nil
 	}
 	s.blockCount++
 	return s.blockCount - 1, nil
@@ -61,14 +65,27 @@ func (s *sharedSpace) freeBlocks(blocks []uint32) error {
 	defer s.mu.Unlock()
 	slices.Reverse(blocks)
 	s.free = append(s.free, blocks...)
-	if len(s.free) < int(s.blockCount) {
+	if len(s.free)+len(s.holes) < int(s.blockCount) {
 		return nil
 	}
-	s.free, s.blockCount = nil, 0
+	s.free, s.holes, s.blockCount = nil, nil, 0
 	if err := s.file.Truncate(0); err != nil {
 		return errs.E(errs.Internal, "release temporary files", "%w", err)
 	}
 	return nil
+}
+
+// discardBlock releases a block of an open file. Its space goes to the file system if that is possible, because other
+// slices on the node may need it.
+func (s *sharedSpace) discardBlock(block uint32) {
+	err := punch(s.file, int64(block))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.holes = append(s.holes, block)
+	} else {
+		s.free = append(s.free, block)
+	}
 }
 
 // noSpaceError wraps the reason that a file could not grow, and adds a hint.
@@ -86,16 +103,19 @@ type sharedFile struct {
 	size   int64
 }
 
+// discarded takes the place of a block that the file no longer has.
+const discarded = math.MaxUint32
+
 // locate returns the offset in the backing file of byte off, and the number of bytes from there to the end of its
 // block.
 func (f *sharedFile) locate(off int64) (backingOffset int64, n int) {
-	blockOffset := off % blockSize
-	return int64(f.blocks[off/blockSize])*blockSize + blockOffset, int(blockSize - blockOffset)
+	blockOffset := off % BlockSize
+	return int64(f.blocks[off/BlockSize])*BlockSize + blockOffset, int(BlockSize - blockOffset)
 }
 
 func (f *sharedFile) WriteAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
-		if (off+int64(n))/blockSize == int64(len(f.blocks)) {
+		if (off+int64(n))/BlockSize == int64(len(f.blocks)) {
 			b, err := f.space.allocBlock()
 			if err != nil {
 				return n, err
@@ -116,7 +136,7 @@ func (f *sharedFile) WriteAt(p []byte, off int64) (n int, err error) {
 func (f *sharedFile) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		remaining := int(f.size - off - int64(n))
-		if remaining <= 0 {
+		if remaining <= 0 || f.blocks[(off+int64(n))/BlockSize] == discarded {
 			return n, io.EOF
 		}
 		backingOffset, inBlock := f.locate(off + int64(n))
@@ -129,8 +149,16 @@ func (f *sharedFile) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
+func (f *sharedFile) Discard(block int) error {
+	if f.blocks[block] != discarded {
+		f.space.discardBlock(f.blocks[block])
+		f.blocks[block] = discarded
+	}
+	return nil
+}
+
 func (f *sharedFile) Close() error {
-	blocks := f.blocks
+	blocks := slices.DeleteFunc(f.blocks, func(b uint32) bool { return b == discarded })
 	f.blocks, f.size = nil, 0
 	return f.space.freeBlocks(blocks)
 }

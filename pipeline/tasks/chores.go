@@ -8,20 +8,22 @@ import (
 	"github.com/runink/runink/pipeline/engine/shuffle"
 )
 
-// Chore is work for one particular process, which it does between the stages.
+// Chore is work for one particular process. Except for Delete, it is done between the stages.
 type Chore struct {
 	// CloseSteps closes the steps that the process's tasks have opened.
 	CloseSteps bool `json:",omitempty"`
 	// Outputs lists unpartitioned outputs that the process must copy From another.
 	Outputs []shuffle.ID `json:",omitempty"`
 	From    Peer         `json:",omitzero"`
+	// Delete lists outputs that the process may delete.
+	Delete []shuffle.ID `json:",omitempty"`
 }
 
 func (w *Worker) doChore(ctx context.Context, chore *Chore) *Response {
-	var err error
+	err := w.store.Delete(chore.Delete)
 	if chore.CloseSteps {
 		w.memory.Lock() // waits for cancelled tasks
-		err = w.steps.Close()
+		err = errors.Join(err, w.steps.Close())
 		if w.cfg.Models != nil {
 			err = errors.Join(err, w.cfg.Models.Close())
 		}

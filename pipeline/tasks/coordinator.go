@@ -23,7 +23,7 @@ type Config struct {
 	Log       *slog.Logger    // may be nil
 
 	// SavesWork makes the coordinator save its finished work on the workers, and adopt what it finds on the Survivors,
-	// which are the workers that ran before it started. SavesAtOnce removes the delays of saving, for tests.
+	// which are the workers that ran before it started. SavesAtOnce removes the delays of saving and deleting, for tests.
 	SavesWork, SavesAtOnce bool
 	Survivors              []Peer
 }
@@ -58,6 +58,7 @@ type Coordinator struct {
 	writers int // the number of tasks so far that produce their records
 
 	saving    saving
+	sweeping  sweeping
 	past      past
 	sources   map[string]sourceRecord // by name
 	decisions []int                   // for the next stage's header
@@ -178,16 +179,25 @@ func (c *Coordinator) await(s *stage) error {
 	if err := c.add(s); err != nil {
 		return err
 	}
+	return c.runUntilDone(s)
+}
+
+// runUntilDone runs tasks until all stages are complete. added holds a new stage, and its follower if it has one.
+func (c *Coordinator) runUntilDone(added ...*stage) error {
+	s := added[0]
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
 		if err := cmp.Or(c.homeErr, c.failure(), c.checkSnapshot()); err != nil {
 			return err
 		}
+		if s.isFeeder {
+			c.releaseOutputs(s)
+			c.wake = true // Almost any event can move the window.
+		}
 		if c.active() == nil && !c.correctStarts(s, len(s.tasks)-1) {
-			s.ended = time.Now()
-			for i := range s.tasks {
-				s.slice.division.ReportNotes(s.tasks[i].result)
+			for _, s := range added {
+				s.end()
 			}
 			return nil
 		}
@@ -195,6 +205,7 @@ func (c *Coordinator) await(s *stage) error {
 			c.dispatchAll()
 		}
 		c.save()
+		c.sweep()
 		var event func()
 		c.mu.Unlock()
 		select {

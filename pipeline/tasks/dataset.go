@@ -26,11 +26,13 @@ func (c *Coordinator) writersOf(sl *planSlice, channel engine.Channel) (d datase
 	return d
 }
 
-// sizeOf returns the size of a dataset's rows in memory.
+// sizeOf returns the size of a dataset's rows in memory, as far as they have been written.
 func (c *Coordinator) sizeOf(d dataset) (size shuffle.Size) {
 	for _, p := range d {
 		for i := p.From; i < p.To; i++ {
-			size = size.Plus(c.stages[p.Stage].tasks[i].result.Sizes[p.Channel])
+			if result := c.stages[p.Stage].tasks[i].result; result != nil {
+				size = size.Plus(result.Sizes[p.Channel])
+			}
 		}
 	}
 	return size

@@ -31,7 +31,7 @@ func (c *Coordinator) add(s *stage) error {
 }
 
 // active returns the stage whose tasks may start, or nil if all stages are complete. It is the earliest incomplete
-// stage, so the inputs of its tasks exist.
+// stage, so the inputs of its tasks exist. Those of its follower may start too; see stageFor.
 func (c *Coordinator) active() *stage {
 	for ; c.first < len(c.stages); c.first++ {
 		if s := c.stages[c.first]; s.remaining > 0 {
@@ -133,7 +133,10 @@ func (m *member) hasRoomFor(s *stage) bool {
 
 // fill starts tasks on a member until it is busy. Unless steal is true, it takes only those whose input it holds.
 func (c *Coordinator) fill(m *member, steal bool) {
-	for s := c.active(); s != nil && c.accepts(m, s) && m.hasRoomFor(s) && !c.mustWait(s) && c.mayConnect(m, s); {
+	if m.garbage.isDeleting && c.sweeping.isShortOfSpace {
+		return
+	}
+	for s := c.stageFor(m); s != nil && c.accepts(m, s) && m.hasRoomFor(s) && !c.mustWait(s) && c.mayConnect(m, s); {
 		i := c.pick(s, m, steal)
 		if i < 0 {
 			return
@@ -144,7 +147,7 @@ func (c *Coordinator) fill(m *member, steal bool) {
 
 // pick removes a task for m from the queue, and returns its index or -1.
 func (c *Coordinator) pick(s *stage, m *member, steal bool) int {
-	end := len(s.tasks)
+	end := c.windowEnd(s)
 	if c.failed != nil && c.failed.stage == s { // Only an earlier task can change which error is reported.
 		end = c.failed.index
 	}
@@ -152,21 +155,25 @@ func (c *Coordinator) pick(s *stage, m *member, steal bool) int {
 	for _, i := range s.retries {
 		// A task goes to a member that it avoids only if no other member can take it, now or after connecting.
 		better := func(other *member) bool { return c.suits(other, s, i) }
-		if i < end && (better(m) || !slices.ContainsFunc(c.usable, better) && (c.connecting == 0 || s.pinned())) {
+		if i < end && c.isReady(s, i) && (better(m) || !slices.ContainsFunc(c.usable, better) && (c.connecting == 0 || s.pinned())) {
 			return i
 		}
 	}
 	fresh := func(i int) bool { return i < end && s.tasks[i].queued() && len(s.tasks[i].avoid) == 0 }
-	for len(s.local[m]) > 0 {
+	for len(s.local[m]) > 0 && s.local[m][0] < end {
 		i := s.local[m][0]
-		if s.local[m] = s.local[m][1:]; fresh(i) {
+		if s.local[m] = s.local[m][1:]; fresh(i) && c.isReady(s, i) {
 			return i
 		}
 	}
 	for ; steal && s.next < end; s.next++ {
-		if fresh(s.next) {
+		if !fresh(s.next) {
+			continue
+		}
+		if c.isReady(s, s.next) {
 			return s.next
 		}
+		break
 	}
 	return -1
 }
@@ -295,6 +302,7 @@ func (c *Coordinator) finish(a *attempt, o *outcome) {
 	m.used, m.idleSince = m.used-a.slots, time.Now()
 	a.stage.running--
 	c.wake = c.wake || a.stage.maxRunning > 0 // The connection may go to another member.
+	c.wake = c.wake || a.stage.isFeeder
 	switch {
 	case a.abandoned:
 	case o.err != nil:
@@ -305,6 +313,7 @@ func (c *Coordinator) finish(a *attempt, o *outcome) {
 	default:
 		c.complete(a, o, took)
 	}
+	c.discardUnused(a, o)
 	delete(m.attempts, a)
 	c.fill(m, !c.wake)
 }
@@ -332,7 +341,7 @@ func (c *Coordinator) complete(a *attempt, o *outcome, took time.Duration) {
 			}
 			c.copiedBytes += size
 		}
-		out.holder.holdsUntil = max(out.holder.holdsUntil, c.current, s.slice.lastReader[out.channel])
+		out.holder.holdsUntil = max(out.holder.holdsUntil, c.current, s.position, s.slice.lastReader[out.channel])
 		t.outputs, s.report.ShuffledBytes = append(t.outputs, out), s.report.ShuffledBytes+size
 	}
 	t.record = c.recordOf(s, t)

@@ -2,11 +2,12 @@
 //
 // The process of one of the plan's slices is the Coordinator. It runs the engine's stages one after another (stages.go), and divides
 // each of them into tasks once the sizes of its inputs are known. A Worker runs tasks and stores their outputs in
-// shuffle files, from which later tasks fetch them. The coordinator has a Worker of its own, so a run never depends
-// on a worker.
+// shuffle files, from which later tasks fetch them, until the coordinator has them deleted (sweep.go). The coordinator
+// has a Worker of its own, so a run never depends on a worker.
 //
-// If the plan has several slices, they run one after another. Each has its own workers, and a home: the process that
-// the control plane starts for the slice itself (slices.go). A slice that cannot be divided is one task on its home.
+// If the plan has several slices, they run one after another, except that a costly step overlaps the stage before it
+// (overlap.go). Each has its own workers, and a home: the process that the control plane starts for the slice itself
+// (slices.go). A slice that cannot be divided is one task on its home.
 // The steps of a slice stay open between tasks (pool.go), and the tasks of user code are sized by time (paced.go).
 //
 // Workers outlive a coordinator. They keep its journal (journal.go) and spares of the homes' outputs (saving.go). The next

@@ -113,7 +113,10 @@ func digestOf(values ...any) (string, error) {
 func (s *stage) planDigest() (string, error) {
 	values := []any{s.slice.name, s.slice.filesDigest, s.exclusive, s.pace != nil}
 	for i := range s.tasks {
-		values = append(values, &s.tasks[i].Task, s.tasks[i].inputs)
+		values = append(values, &s.tasks[i].Task)
+		if s.feeder == nil { // The inputs of a follower depend on how far its feeder has come.
+			values = append(values, s.tasks[i].inputs)
+		}
 	}
 	return digestOf(values...)
 }
@@ -158,7 +161,7 @@ func (c *Coordinator) nextPage() *journal {
 				t.journaled, t.page = r, c.saving.pages
 			}
 		}
-		if len(changes.Tasks) > 0 {
+		if len(changes.Tasks)+len(changes.Cuts) > 0 {
 			page.Stages[s.number] = changes
 			s.newCuts = nil
 		}

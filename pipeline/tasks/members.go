@@ -147,12 +147,12 @@ func (c *Coordinator) wanted() (want int, idle []string) {
 		for _, shares := range sl.shares { // the sources that have not started
 			ahead[sl] = max(ahead[sl], len(shares))
 		}
-		if ended := sl.last < c.current && ahead[sl] == 0; ended || sl.whole() || sl.hasGPUs && sl.first > c.current {
+		if ended := sl.last < c.current && ahead[sl] == 0; ended || sl.whole() || sl.hasGPUs && sl.first > c.current && sl.early == nil {
 			idle = append(idle, sl.name)
 			continue
 		}
 		want = max(want, sl.workersFor(ahead[sl]))
-		if sl.first > c.current { // It probably needs as many as the slices that send it rows.
+		if sl.first > c.current && sl.early == nil { // It probably needs as many as the slices that send it rows.
 			want = max(want, c.peakWant)
 		}
 	}

@@ -102,7 +102,7 @@ func (c *Coordinator) narrow(s *stage, index int) {
 	for _, m := range c.poolOf(s.slice) {
 		slots += m.Description.Slots
 	}
-	own, rest, rows := c.takeRows(s.tasks[index].inputs[0], p.taskRows(slots), p.ranges < maxRowRanges)
+	own, rest, rows := c.takeRows(s, p.taskRows(slots), p.ranges < maxRowRanges)
 	c.applyCut(s, cut{own, rest, rows})
 }
 
@@ -132,14 +132,21 @@ func (c *Coordinator) applyCut(s *stage, k cut) {
 	c.numberWriter(s, index+1)
 	s.remaining++
 	p.last = index + 1
+	if s.follower != nil {
+		s.follower.extendRest()
+	} else if s.feeder != nil { // The cut may come from the journal.
+		s.extendRest()
+	}
 }
 
-// takeRows divides an input into about the wanted number of leading rows, and the rest.
+// takeRows divides the remaining rows of a stage into about the wanted number of leading rows, and the rest.
 //
 // The leading rows are either whole outputs, or a range of one output. The last range of an output has no end. Each
 // row therefore belongs to one task, even if the output is replaced by one of another length.
-func (c *Coordinator) takeRows(in Input, wanted int64, mayCut bool) (own, rest Input, rows int64) {
+func (c *Coordinator) takeRows(s *stage, wanted int64, mayCut bool) (own, rest Input, rows int64) {
+	in := *s.rest()
 	part := in.Parts[0]
+	end := s.readyPart(part).To
 	sizeOf := func(task int) shuffle.Size { return c.stages[part.Stage].tasks[task].result.Sizes[part.Channel] }
 	taken := part
 	taken.To = part.From + 1
@@ -151,7 +158,7 @@ func (c *Coordinator) takeRows(in Input, wanted int64, mayCut bool) (own, rest I
 		rest.Rows.From = own.Rows.To
 		return own, rest, wanted
 	}
-	for in.Rows.From == 0 && taken.To < part.To && size.Bytes < c.shuffleTaskBytes() && size.Rows+sizeOf(taken.To).Rows <= wanted {
+	for in.Rows.From == 0 && taken.To < end && size.Bytes < c.shuffleTaskBytes() && size.Rows+sizeOf(taken.To).Rows <= wanted {
 		size = size.Plus(sizeOf(taken.To))
 		taken.To++
 	}

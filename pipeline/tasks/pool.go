@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"slices"
 
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/llm"
@@ -84,6 +85,9 @@ func (c *Coordinator) enlist(a *attempt) {
 
 // endSlice is called when a slice has no more tasks.
 func (c *Coordinator) endSlice(sl *planSlice) error {
+	if next := slices.Index(c.slices, sl) + 1; next < len(c.slices) && c.slices[next].early != nil {
+		return nil // The steps of that slice must stay open, so those of both are closed when it ends.
+	}
 	if _, err := c.closeAllSteps(); err != nil {
 		return err
 	}
@@ -130,7 +134,7 @@ func (c *Coordinator) closeSteps() (reset bool, _ error) {
 		}
 		for _, a := range m.unclosed {
 			if !job.succeeded() && m.slice.division.DelaysEffects() && a.task().attempts == a.number {
-				c.reset(a.stage, a.task())
+				c.reset(a.stage, a.index)
 				reset = true
 			}
 		}

@@ -26,7 +26,7 @@ func (p *stagePlan) choosePooled() {
 	bytes = int64(p.decide(int(bytes))) // The size of a database table is an estimate.
 	for _, step := range p.slice.division.PooledSteps(number) {
 		switch {
-		case !step.Costly && bytes >= slicechan.MinTasks*p.cfg.TaskBytes:
+		case !step.Costly && (p.isEarly || bytes >= slicechan.MinTasks*p.cfg.TaskBytes):
 		case step.Block == info.Block && !step.Keyed: // Its rows are stored already.
 			p.pacedStart = &step
 		default:

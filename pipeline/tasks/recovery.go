@@ -54,6 +54,9 @@ func (c *Coordinator) attemptFailed(a *attempt, o *outcome) {
 			return
 		}
 		if f.kind() == errs.Exhausted {
+			if c.makeRoom(m) {
+				return
+			}
 			m.failures++
 		}
 		c.countFailure(a.stage, a.index, m, f)
@@ -147,25 +150,35 @@ func (c *Coordinator) correctStarts(s *stage, last int) (corrected bool) {
 		return false
 	}
 	for i := 1; i <= last; i++ {
-		t, before := &s.tasks[i], s.tasks[i-1].result
-		if before == nil || len(before.Spans) == 0 || t.Share.Splits[0].From == 0 {
+		right, isRight := s.checkStart(i)
+		if isRight {
 			continue
 		}
-		right := files.RangeStart{Mode: files.StartAtOffset, Offset: before.Spans[0].End}
-		if t.Share.Splits[0].Start == right || t.result != nil && len(t.result.Spans) > 0 && t.result.Spans[0].Start == right.Offset {
-			continue
-		}
+		t := &s.tasks[i]
 		split := t.Share.Splits[0]
 		split.Start = right
 		// t.avoid stays, because a task that crashed a worker may also do so from the correct offset.
 		t.Share.Splits, t.failures, corrected = []files.Split{split}, 0, true
-		c.reset(s, t)
+		c.reset(s, i)
 	}
 	if corrected {
 		c.recount()
 		c.requeue(s)
 	}
 	return corrected
+}
+
+// checkStart reports whether a task starts where the previous one ended, as far as that is known. If not, it returns that place.
+func (s *stage) checkStart(index int) (right files.RangeStart, isRight bool) {
+	if s.source == "" || index == 0 {
+		return right, true
+	}
+	t, before := &s.tasks[index], s.tasks[index-1].result
+	if before == nil || len(before.Spans) == 0 || t.Share.Splits[0].From == 0 {
+		return right, true
+	}
+	right = files.RangeStart{Mode: files.StartAtOffset, Offset: before.Spans[0].End}
+	return right, t.Share.Splits[0].Start == right || t.result != nil && len(t.result.Spans) > 0 && t.result.Spans[0].Start == right.Offset
 }
 
 // lose records that an output no longer exists.
@@ -175,9 +188,13 @@ func (c *Coordinator) lose(s *stage, out *output) {
 }
 
 // reset discards everything that a task has done.
-func (c *Coordinator) reset(s *stage, t *task) {
+func (c *Coordinator) reset(s *stage, index int) {
+	t := &s.tasks[index]
 	if t.done {
 		s.remaining++
+	}
+	for k := range t.outputs {
+		s.discardOutput(index, &t.outputs[k])
 	}
 	t.done, t.result, t.outputs = false, nil, nil
 	c.endReplay()
@@ -231,8 +248,8 @@ func (c *Coordinator) recover() {
 func (c *Coordinator) reviveProducers() (reset bool) {
 	for n := len(c.stages) - 1; n >= 0; n-- {
 		seen := map[Part]bool{}
-		c.eachPart(c.stages[n], func(t *task, p Part) {
-			if t.done || seen[p] {
+		c.eachPart(c.stages[n], func(reader int, p Part) {
+			if c.stages[n].tasks[reader].done || seen[p] {
 				return
 			}
 			seen[p] = true
@@ -242,7 +259,7 @@ func (c *Coordinator) reviveProducers() (reset bool) {
 				switch out := producer.output(p.Channel); {
 				case out == nil || out.holder != nil || !producer.done:
 				case s.volatile:
-					c.reset(s, producer)
+					c.reset(s, i)
 					reset = true
 				default:
 					producer.done, s.remaining = false, s.remaining+1
@@ -258,9 +275,10 @@ func (c *Coordinator) resetReaders() {
 	// missing[n][i] is the number of tasks before i in stage n that have no result.
 	missing := make([][]int, len(c.stages))
 	for n, s := range c.stages {
-		c.eachPart(s, func(t *task, p Part) {
+		c.eachPart(s, func(reader int, p Part) {
+			t := &s.tasks[reader]
 			if before := missing[p.Stage]; before[p.To] > before[p.From] && (t.result != nil || len(t.running) > 0) {
-				c.reset(s, t)
+				c.reset(s, reader)
 			}
 		})
 		missing[n] = make([]int, len(s.tasks)+1)
@@ -272,11 +290,11 @@ func (c *Coordinator) resetReaders() {
 	}
 }
 
-func (c *Coordinator) eachPart(s *stage, f func(*task, Part)) {
+func (c *Coordinator) eachPart(s *stage, f func(reader int, p Part)) {
 	for i := range s.tasks {
 		for _, in := range s.tasks[i].inputs {
 			for _, p := range in.Parts {
-				f(&s.tasks[i], p)
+				f(i, p)
 			}
 		}
 	}

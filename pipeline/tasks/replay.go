@@ -9,16 +9,23 @@ import (
 // A successor plans the run from its beginning, with the listings and decisions in the journal. If it arrives at the
 // same tasks for a stage as its predecessor did, it adopts their results, and so plans the next stage alike too.
 //
-// The replay ends at the first stage that differs or is unfinished, before any task has run. No adopted result can
-// therefore depend on one that has been replaced. Outputs that no survivor holds are lost, as if with their worker.
+// The replay ends at the first stage that differs or is unfinished, or at its follower, before any task has run. No adopted
+// result can therefore depend on one that has been replaced. Outputs that no survivor holds are lost, as if with their worker.
 
 // past is what a coordinator has inherited. It is zero once the replay has ended.
 type past struct {
 	journal
-	holders map[shuffle.ID][]*member
+	holders map[shuffle.ID][]*member // of the outputs that have not been adopted
 }
 
-func (c *Coordinator) endReplay() { c.past = past{} }
+func (c *Coordinator) endReplay() {
+	for id, holders := range c.past.holders {
+		for i := 0; i < len(holders) && id.Stage != journalStage; i++ {
+			holders[i].discard(id, c.shuffleTaskBytes()) // Its size is not known.
+		}
+	}
+	c.past = past{}
+}
 
 // decide is for a value that affects the next stages, and depends on more than the results of the earlier ones. It
 // returns the predecessor's value, if there is one.
@@ -57,7 +64,7 @@ func (c *Coordinator) adopt(s *stage) error {
 			c.adoptTask(s, i, r)
 		}
 	}
-	if s.remaining > 0 {
+	if !s.isFeeder && (s.remaining > 0 || s.feeder != nil && s.feeder.remaining > 0) {
 		c.endReplay()
 	}
 	return nil
@@ -93,6 +100,7 @@ func (c *Coordinator) adoptTask(s *stage, index int, r *taskRecord) {
 			out.holder = holders[0]
 			out.holder.holdsUntil = max(out.holder.holdsUntil, c.current, s.slice.lastReader[o.Channel])
 		}
+		delete(c.past.holders, o.id(s.number, index))
 		t.outputs = append(t.outputs, out)
 		s.report.ShuffledBytes += o.Bytes
 	}

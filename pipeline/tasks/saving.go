@@ -223,11 +223,18 @@ func (c *Coordinator) startCopy(m *member, k *copier, copies *Copies, done func(
 	})
 }
 
+// savedPages returns the number of the journal's pages that a worker has.
+func (c *Coordinator) savedPages() (pages int) {
+	for _, m := range c.usable {
+		pages = max(pages, m.saved.pages)
+	}
+	return pages
+}
+
 // countSaved updates slicechan.Stage.Saved and savedOn.neededBytes.
 func (c *Coordinator) countSaved(workers []*member) {
-	pages := 0
+	pages := c.savedPages()
 	for _, m := range workers {
-		pages = max(pages, m.saved.pages)
 		m.saved.neededBytes = 0
 	}
 	for _, s := range c.stages {

@@ -26,6 +26,8 @@ type planSlice struct {
 	rightGroups map[int][]dataset
 	// keyedRows holds the rows that have reached each keyed step of user code, by block.
 	keyedRows map[int]dataset
+	// early is the plan of its first engine stage, if that has started during the previous slice.
+	early *stagePlan
 	// first is the position of its first engine stage among those of all slices, and last that of its key-counting
 	// steps, which come last.
 	first, last int

@@ -71,7 +71,11 @@ func (c *Coordinator) runSlices() error {
 
 func (c *Coordinator) runStages(d *engine.Division) error {
 	for i := range d.Stages {
-		if err := c.planStage(&d.Stages[i]).run(); err != nil {
+		p := c.slice.early
+		if p == nil || i > 0 {
+			p = c.planStage(&d.Stages[i], false)
+		}
+		if err := p.run(); err != nil {
 			return err
 		}
 		c.current++
@@ -114,10 +118,15 @@ type stagePlan struct {
 	pacedStart *engine.PooledStep        // set if the stage starts at such a step, and needs no cut there
 	// hasDeferred is true once a step has left its rows for a later engine stage. The cuts after that step get none.
 	hasDeferred bool
+
+	firstStage int // the number of its first stage of tasks
+	// isEarly is true if its first segment is a follower. isAtLastSegment is true while its last one is being run.
+	isEarly, isAtLastSegment bool
 }
 
-func (c *Coordinator) planStage(info *engine.StageInfo) *stagePlan {
+func (c *Coordinator) planStage(info *engine.StageInfo, isEarly bool) *stagePlan {
 	p := &stagePlan{Coordinator: c, info: info, inputs: map[int]Input{}, choices: map[int]string{}, pooled: map[int]engine.PooledStep{}}
+	p.firstStage, p.isEarly = len(c.stages), isEarly
 	p.choosePooled()
 	memory := c.slice.home.Description.Memory / 3 // Building the shared inputs takes half as much again.
 	// broadcast reports whether every worker should hold a dataset in memory.
@@ -162,8 +171,9 @@ func (p *stagePlan) run() error {
 	info := p.info
 	var spooled dataset // the first input of the join at which the stage starts, if it is cut there
 	var err error
-	first := len(p.stages)
+	p.isAtLastSegment = len(p.cuts) == 0
 	switch {
+	case p.isEarly:
 	case info.Source != nil:
 		err = p.readSource()
 	case info.Input.Kind() == engine.ChannelState:
@@ -180,7 +190,7 @@ func (p *stagePlan) run() error {
 			return err
 		}
 		// After a union, earlier engine stages have written to this channel too. Their rows have been joined already.
-		left := slices.DeleteFunc(p.written(engine.ChannelLeft.Of(block)), func(part Part) bool { return part.Stage < first })
+		left := slices.DeleteFunc(p.written(engine.ChannelLeft.Of(block)), func(part Part) bool { return part.Stage < p.firstStage })
 		if block == info.Block && info.Input.Kind() != engine.ChannelEdge {
 			left = spooled
 		}
@@ -190,6 +200,7 @@ func (p *stagePlan) run() error {
 		if i := slices.IndexFunc(info.Joins, func(join engine.JoinInfo) bool { return join.Block == block }); i >= 0 {
 			err = p.resumeAt(info.Joins[i], left)
 		} else {
+			p.isAtLastSegment = block == slices.Max(p.cuts)
 			err = p.runPooled(p.pooled[block], left)
 		}
 	}

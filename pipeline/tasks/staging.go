@@ -52,7 +52,7 @@ func (c *Coordinator) findStagedSinks() error {
 
 // numberWriter prepares a new task, if its stage produces the records of a staged sink.
 func (c *Coordinator) numberWriter(s *stage, index int) {
-	if slices.ContainsFunc(s.writes, func(channel engine.Channel) bool { return channel.Kind() == engine.ChannelRecords }) {
+	if s.writesStagedRecords() {
 		s.tasks[index].Ordinal, s.tasks[index].Buckets = c.writers, buckets
 		c.writers++
 	}

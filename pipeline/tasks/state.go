@@ -33,6 +33,11 @@ type stage struct {
 	// maxRunning limits running, the number of attempts that have not ended, unless it is 0.
 	maxRunning, running int
 
+	// A stage that isFeeder runs together with its follower (overlap.go), which may read its first released tasks.
+	isFeeder         bool
+	follower, feeder *stage
+	released         int
+
 	// isExpired means that its tasks cannot run; see takeShares.
 	isExpired bool
 	position  int // see Coordinator.current
@@ -61,6 +66,20 @@ type stage struct {
 // is usually small or on the coordinator already.
 func (s *stage) pinned() bool { return len(s.tasks) == 1 && s.pace == nil }
 
+func (s *stage) writesStagedRecords() bool {
+	return slices.ContainsFunc(s.writes, func(channel engine.Channel) bool { return channel.Kind() == engine.ChannelRecords })
+}
+
+// end is called once all tasks of a new stage are done.
+func (s *stage) end() {
+	if s.ended.IsZero() {
+		s.ended = time.Now()
+	}
+	for i := range s.tasks {
+		s.slice.division.ReportNotes(s.tasks[i].result)
+	}
+}
+
 type task struct {
 	engine.Task
 	inputs []Input
@@ -87,6 +106,9 @@ func (t *task) queued() bool { return !t.done && len(t.running) == 0 }
 func (s *stage) setResult(t *task, result *engine.TaskResult) {
 	t.result = result
 	s.slice.division.Add(result)
+	if f := s.follower; f != nil {
+		f.pace.rowsLeft += result.Sizes[f.tasks[0].Channel].Rows
+	}
 	for _, b := range result.Blocks {
 		s.report.SpilledBytes += b.Spilled
 	}
@@ -177,6 +199,7 @@ type member struct {
 	// inheritsSteps is true if the tasks of an earlier coordinator may have left its steps open.
 	inheritsSteps bool
 	saved         savedOn
+	garbage       garbage
 }
 
 func (m *member) isHome() bool { return m.slice != nil && m.slice.home == m }

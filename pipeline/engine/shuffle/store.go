@@ -8,9 +8,9 @@
 //   - The blocks of a partition are read in the order in which they were written.
 //   - A damaged, truncated or missing block is reported as a *LostError, and never returned.
 //
-// The blocks are in scratch files, which have no name and disappear with the process. The index is in memory. The
-// package also encodes rows as blocks (batches.go) and divides them among partitions (partition.go). It never opens a
-// connection.
+// The blocks are in scratch files, which have no name and disappear with the process, unless they are deleted earlier
+// (delete.go). The index is in memory. The package also encodes rows as blocks (batches.go) and divides them among
+// partitions (partition.go). It never opens a connection.
 package shuffle
 
 import (
@@ -58,6 +58,8 @@ type file struct {
 	mu sync.RWMutex
 	scratch.File
 	end int64 // end of the last committed block
+	// used counts the bytes that outputs have in each scratch.BlockSize of the file. Like end, it is written under mu.
+	used []int32
 }
 
 type output struct {
@@ -182,7 +184,7 @@ func (w *Writer) Commit() (map[int]int64, error) {
 	if err := w.flush(nil); err != nil {
 		return nil, errs.Wrap("write shuffle file", err)
 	}
-	w.file.end = w.written
+	w.file.commit(w.written, w.channels)
 	sizes := map[int]int64{}
 	for channel, blocks := range w.channels {
 		slices.SortStableFunc(blocks, func(a, b extent) int { return cmp.Compare(a.partition, b.partition) })
