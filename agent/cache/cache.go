@@ -50,8 +50,9 @@ type Cache struct {
 	mu    sync.Mutex
 	locks map[string]*iolock.Mutex // blobLock and bundleLock of each digest
 
-	engineCopies sync.Map // the latest engineCopy of each built-in engine, by the engine's path
-	inherited    sync.Map // hex digests of the bundles that an earlier agent unpacked, until refreshEngines has seen them
+	engineCopies    sync.Map // the latest engineCopy of each built-in engine, by the engine's path
+	connectorCopies sync.Map // the latest connectorCopy for each name in a bundle
+	inherited       sync.Map // hex digests of the bundles that an earlier agent unpacked, until refreshEngines has seen them
 
 	overLimit atomic.Bool      // the cache exceeds its limit because its entries are in use
 	evictMu   sync.Mutex       // serializes evictions, which would otherwise remove each other's files
@@ -241,7 +242,7 @@ func (c *Cache) unpack(ctx context.Context, digest, dir string, fetch FetchFunc)
 	}
 	defer f.Close()
 	return c.createDir(dir, func(tmp string) error {
-		if err := untar(f, tmp, writeBundleEntry); err != nil {
+		if err := untar(f, tmp, c.sharingConnectors(dir)); err != nil {
 			return err
 		}
 		p, err := writePlanParts(tmp)

@@ -583,3 +583,29 @@ func TestBundlesShareTheEngine(t *testing.T) {
 		t.Errorf("after an upgrade, the engine is %q", got)
 	}
 }
+
+func TestBundlesShareEqualConnectors(t *testing.T) {
+	testenv.Needs(t, testenv.Root)
+	c := bundleCache(t)
+	unpack := func(label, connector string) os.FileInfo {
+		t.Helper()
+		data := archive(t, tarEntry{name: "plan.json", body: planJSON(t, false)}, tarEntry{name: "label", body: label},
+			tarEntry{name: connectorDir + "/s3.zst", body: zstdCompress(t, connector)})
+		dir, err := c.Bundle(t.Context(), digestOf(data), fetchFrom(data, new(int)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		path := filepath.Join(dir, "bin", "runink-connect-s3")
+		info, statErr := os.Stat(path)
+		if text, err := os.ReadFile(path); errors.Join(statErr, err) != nil || string(text) != connector {
+			t.Fatalf("%s has the connector %q, want %q: %v", label, text, connector, errors.Join(statErr, err))
+		}
+		return info
+	}
+	if !os.SameFile(unpack("first", "one"), unpack("second", "one")) {
+		t.Error("the second bundle has its own copy of the connector")
+	}
+	unpack("another connector", "two")
+	c.EvictUnused()
+	unpack("after eviction", "two")
+}
