@@ -1,9 +1,11 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	goruntime "runtime"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -115,6 +117,11 @@ func (s *slice) coordinate(ctx context.Context, job engine.Job, worker *tasks.Wo
 	cfg := tasks.Config{TaskBytes: s.spec.Scaling.TaskBytes, SavesWork: s.spec.Scaling.SavesWork, TimeScale: s.spec.TimeScale, Pauses: s.pauses, Log: s.log}
 	if cfg.SavesWork {
 		if cfg.Survivors, err = s.out.firstWorkers(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if want := tasks.FirstWant(s.plan, cmp.Or(job.Workers, goruntime.GOMAXPROCS(0))); want > 0 {
+		if _, err := s.out.send(slicechan.Up{Progress: &slicechan.Progress{Tasks: &slicechan.Tasks{Want: want}}}); err != nil {
 			return nil, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
 )
@@ -158,6 +159,21 @@ func (c *Coordinator) wanted() (want int, idle []string) {
 	}
 	c.peakWant = max(c.peakWant, want)
 	return min(want, slicechan.MaxWorkers/len(c.slices)), idle
+}
+
+// FirstWant returns the number of workers that a coordinator with the given threads can ask for before it has listed its
+// sources, so that they start meanwhile. Only a large input can have resized a plan of one slice with built-in steps.
+func FirstWant(p *plan.Plan, threads int) int {
+	planned, _ := p.TaskSlices()
+	if len(planned) != 1 {
+		return 0
+	}
+	sl := &planSlice{}
+	sl.describePool(p, planned[0])
+	if sl.runsUserCode || sl.usesLLM || sl.hasGPUs || sl.pool.Size > 0 {
+		return 0
+	}
+	return (min(sourceTasksPerSlot*threads, slicechan.MinTasks*smallestShare) - 1) / threads
 }
 
 // releaseIdle gives up the workers that have neither work nor outputs that a later stage reads.

@@ -23,7 +23,11 @@ const (
 
 // sourceTasksPerSlot makes the tasks of a small source smaller, so that it can keep several nodes busy too. Later
 // stages usually wait for such a source, because it is the right side of a join.
-const sourceTasksPerSlot = 12
+// Its tasks are still at most smallestShare times smaller than usual.
+const (
+	sourceTasksPerSlot = 12
+	smallestShare      = 8
+)
 
 // divideSources divides each source into the shares of its tasks.
 func (c *Coordinator) divideSources(ctx context.Context, sl *planSlice) error {
@@ -39,7 +43,7 @@ func (c *Coordinator) divideSources(ctx context.Context, sl *planSlice) error {
 			continue
 		}
 		total := files.Share{Splits: src.Splits}.Bytes()
-		size := max(min(c.cfg.TaskBytes, total/int64(sourceTasksPerSlot*sl.home.Description.Slots)), c.cfg.TaskBytes/8, total/maxTasks, 1)
+		size := max(min(c.cfg.TaskBytes, total/int64(sourceTasksPerSlot*sl.home.Description.Slots)), c.cfg.TaskBytes/smallestShare, total/maxTasks, 1)
 		var err error
 		sl.shares[i], err = src.Input.Divide(ctx, src.Listing, size)
 		if s, ok := src.Input.Source.(files.Suspender); ok && err == nil && src.Readers() == 0 {

@@ -1,7 +1,6 @@
 package shuffle
 
 import (
-	"slices"
 	"sync"
 
 	"github.com/runink/runink/pipeline/vector"
@@ -37,6 +36,14 @@ func appendWords(dst []byte, words ...int64) []byte { return append(dst, vector.
 func appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
 	buf := wordBuffers.Get().(*[]int64)
 	defer wordBuffers.Put(buf)
+	isRange := isConsecutive(rows)
+	selected := func(words []int64) []int64 {
+		if isRange {
+			return words[rows[0]:][:len(rows)]
+		}
+		*buf = vector.Gather(*buf, words, rows)
+		return *buf
+	}
 	dst = appendWords(dst, int64(len(b.Cols)))
 	for _, v := range b.Cols {
 		if v == nil {
@@ -44,8 +51,10 @@ func appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
 			continue
 		}
 		dst = appendWords(dst, int64(flagPresent|flagHigh*min(len(v.Hi), 1)|flagNulls*min(len(v.Null), 1)|int(v.Kind)<<kindShift))
-		*buf = vector.Gather(*buf, v.N, rows)
-		if v.Kind == vector.Text {
+		if v.Kind != vector.Text {
+			dst = pack(dst, selected(v.N))
+		} else {
+			*buf = vector.Gather(*buf, v.N, rows)
 			start := len(dst)
 			dst = vector.OwnTexts(appendWords(dst, 0), *buf, v.Data)
 			vector.Cast[int64](dst[start : start+8])[0] = int64(len(dst) - start - 8)
@@ -53,10 +62,10 @@ func appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
 			for i := range *buf {
 				(*buf)[i] &= vector.MaxText
 			}
+			dst = pack(dst, *buf)
 		}
-		dst = pack(dst, *buf)
 		if len(v.Hi) > 0 {
-			dst = pack(dst, vector.Gather(*buf, v.Hi, rows))
+			dst = pack(dst, selected(v.Hi))
 		}
 		if len(v.Null) > 0 {
 			var nulls []bool
@@ -67,8 +76,28 @@ func appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
 	return dst
 }
 
+func isConsecutive(rows []int32) bool {
+	for i, row := range rows {
+		if row != rows[0]+int32(i) {
+			return false
+		}
+	}
+	return true
+}
+
+// bounds returns the least and the greatest word. It keeps two of each, because every comparison waits for the one before.
+func bounds(words []int64) (low, high int64) {
+	low, high = words[0], words[0]
+	otherLow, otherHigh := words[len(words)-1], words[len(words)-1]
+	for i := 1; i < len(words); i += 2 {
+		a, b := words[i-1], words[i]
+		low, high, otherLow, otherHigh = min(low, a), max(high, a), min(otherLow, b), max(otherHigh, b)
+	}
+	return min(low, otherLow), max(high, otherHigh)
+}
+
 func pack(dst []byte, words []int64) []byte {
-	low, high := slices.Min(words), slices.Max(words)
+	low, high := bounds(words)
 	switch span := uint64(high - low); {
 	case span == 0:
 		return appendWords(dst, low, 0)

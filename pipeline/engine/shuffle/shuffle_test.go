@@ -39,6 +39,9 @@ func TestBatchesRoundTrip(t *testing.T) {
 		n := rapid.IntRange(1, 20).Draw(t, "rows")
 		b := &vector.Batch{Len: n, Cols: []*vector.Vector{drawColumn(t, n), nil, drawColumn(t, n)}}
 		rows := rapid.SliceOfN(rapid.Int32Range(0, int32(n-1)), 1, 30).Draw(t, "selected")
+		if rapid.Bool().Draw(t, "consecutive") {
+			rows = vector.Rows(n)[rows[0]:]
+		}
 		label := rapid.SliceOfN(rapid.Byte(), 0, 9).Draw(t, "label")
 		var got vector.Batch
 		batches := 0
