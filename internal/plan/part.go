@@ -117,7 +117,7 @@ func (c *partExtractor) extract(region int) (part *Plan, ok bool) {
 	part = &Plan{
 		Version: p.Version, Name: p.Name, Herd: p.Herd, Source: p.Source, Native: p.Native, CodeDigest: p.CodeDigest, Nulls: p.Nulls, Stream: p.Stream,
 		Params: p.Params, Schemas: map[string]Schema{}, Regions: []Region{p.Regions[region]}, Part: &Part{Region: region},
-		OrdersBranches: p.OrdersBranches, Partitioned: p.Partitioned,
+		OrdersBranches: p.OrdersBranches, SamplesByFile: p.SamplesByFile, Partitioned: p.Partitioned,
 	}
 	for _, i := range c.slices[region] {
 		s := p.Slices[i]

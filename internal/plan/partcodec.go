@@ -195,6 +195,7 @@ func (f *partCodec) plan(p *Plan) {
 	}
 	if f.version >= 5 {
 		f.bool(&p.OrdersBranches)
+		f.bool(&p.SamplesByFile)
 		codeOptional(f, &p.Partitioned, codeJSON)
 	}
 	codeList(f, &p.Params, (*partCodec).param)

@@ -62,6 +62,9 @@ type Plan struct {
 	// OrdersBranches is true if a block that merges branches of one stream receives them one after another. Otherwise
 	// their rows interleave batch by batch. It requires plan version 5.
 	OrdersBranches bool `json:"orders_branches,omitempty"`
+	// SamplesByFile is true if the positions of a file's rows do not depend on the files before it, as in a task. It
+	// requires SamplesOnlyRecords. Tasks then select the same rows as an undivided run.
+	SamplesByFile bool `json:"samples_by_file,omitempty"`
 
 	// Schedule is nil if the pipeline only runs on demand.
 	Schedule *Schedule `json:"schedule,omitempty"`

@@ -37,7 +37,7 @@ func (p *Plan) TaskSlices() (ordered []*Slice, whyNot string) {
 		return nil, fmt.Sprintf("it has more than %d slices, or several slices and more than %d blocks", maxTaskSlices, maxTaskBlocks)
 	case slices.ContainsFunc(p.Edges, func(e Edge) bool { return e.Remote && e.CarriesDeadLetters() }):
 		return nil, "its dead letters are written by a separate slice"
-	case slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.Step != nil && b.Step.Kind == StepSample }):
+	case !p.SamplesByFile && slices.ContainsFunc(p.Blocks, isSample):
 		return nil, "a sample selects rows by their position" // in their batch, if a step has generated them
 	}
 	for len(all) > 0 {
@@ -57,4 +57,29 @@ func (p *Plan) sends(from, to *Slice) bool {
 	return slices.ContainsFunc(p.Edges, func(e Edge) bool {
 		return e.Remote && slices.Contains(from.Blocks, e.From) && slices.Contains(to.Blocks, e.To)
 	})
+}
+
+func isSample(b Block) bool { return b.Step != nil && b.Step.Kind == StepSample }
+
+// SamplesOnlyRecords reports whether the plan has samples, and each of their rows is a different record of a source. The
+// position of any other row depends on its batch.
+func (p *Plan) SamplesOnlyRecords() bool {
+	return slices.ContainsFunc(p.Blocks, isSample) && !slices.ContainsFunc(p.Blocks, func(b Block) bool { return isSample(b) && !p.receivesRecords(b.Name) })
+}
+
+func (p *Plan) receivesRecords(block string) bool {
+	for _, e := range p.Edges {
+		if e.To != block {
+			continue
+		}
+		from := p.Find(e.From)
+		if e.CarriesDeadLetters() || from.Kind != KindSource && !(from.Step != nil && keepsRecords(from.Step) && p.receivesRecords(from.Name)) {
+			return false
+		}
+	}
+	return true
+}
+
+func keepsRecords(st *Step) bool {
+	return slices.Contains([]StepKind{StepFilter, StepDerive, StepSelect, StepRename, StepCast}, st.Kind) || st.Kind == StepSample && st.N == 0
 }

@@ -53,6 +53,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 		p.Nulls = plan.NullsSQL
 	}
 	p.OrdersBranches = s.Language.OrdersBranches && p.Stream == nil && mergesBranches(p)
+	p.SamplesByFile = s.Language.SamplesByFile && p.Stream == nil && p.SamplesOnlyRecords()
 	placement.CheckSameSlice(s.Graph, p)
 	placement.CheckKeyOrder(s.Graph, p)
 	p.SetVersion(s.minimumVersion(p))

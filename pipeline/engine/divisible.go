@@ -11,7 +11,7 @@ import (
 // whyUnsplittable returns the reason why tasks could give another result than the whole slice, or "".
 func (g *graph) whyUnsplittable() string {
 	for _, b := range g.blocks {
-		if reason := whyWhole(b); reason != "" {
+		if reason := g.whyWhole(b); reason != "" {
 			return fmt.Sprintf("step %s %s", b.Name, reason)
 		}
 	}
@@ -19,7 +19,7 @@ func (g *graph) whyUnsplittable() string {
 }
 
 // whyWhole returns the reason why one process must see all rows of a block, or "".
-func whyWhole(b *block) string {
+func (g *graph) whyWhole(b *block) string {
 	st := b.Step
 	if st == nil {
 		return ""
@@ -34,7 +34,7 @@ func whyWhole(b *block) string {
 		return "keeps state or connections in its process, and has no @parallel"
 	case b.Workers < 2 && st.Kind == plan.StepBytes:
 		return "reads all its rows in one call, and has no @parallel"
-	case def != nil && def.Properties != nil && def.Properties(st).Samples:
+	case def != nil && def.Properties != nil && def.Properties(st).Samples && !g.Plan.SamplesByFile:
 		return "selects rows by their position"
 	case st.Timed != nil || b.keyed != nil:
 		return "keeps state by event time"

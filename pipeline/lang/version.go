@@ -35,6 +35,8 @@ type Version struct {
 	StagesOutputs bool
 	// OrdersBranches merges the branches of one stream one after another, instead of batch by batch.
 	OrdersBranches bool
+	// SamplesByFile lets the choice of a sample depend on each row's position in its file, instead of in the whole source.
+	SamplesByFile bool
 	// ParallelMeansWorkers makes @parallel in a batch pipeline a number of workers, instead of copies of a slice.
 	ParallelMeansWorkers bool
 	// PrunesEdges sends a slice of a batch pipeline only the columns that it reads. Their source then does not decode the
@@ -46,7 +48,7 @@ type Version struct {
 func Versions() []Version {
 	return []Version{
 		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, ReadsLiterally: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true, AllowsLostExclusions: true},
-		{Name: "0.5", Nulls: "sql", KeepsDeclaredTypes: true, StagesOutputs: true, OrdersBranches: true, ParallelMeansWorkers: true, PrunesEdges: true},
+		{Name: "0.5", Nulls: "sql", KeepsDeclaredTypes: true, StagesOutputs: true, OrdersBranches: true, SamplesByFile: true, ParallelMeansWorkers: true, PrunesEdges: true},
 	}
 }
 

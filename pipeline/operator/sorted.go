@@ -109,6 +109,9 @@ func (o *Ordering) keysWithPosition() []vector.SortKey {
 // task's leading rows are exported.
 func (o *Ordering) Export(sink Sink) { o.export = sink }
 
+// Exports reports whether Export has been called.
+func (o *Ordering) Exports() bool { return o.export != nil }
+
 // Import implements Splitter.
 func (o *Ordering) Import(int) Sink { return o.Sorter.Writer().Add }
 

@@ -278,3 +278,24 @@ func TestUnsplittable(t *testing.T) {
 		}
 	}
 }
+
+func TestSamples(t *testing.T) {
+	dir := writeData(t)
+	const language = "@language(\"0.5\")\nFeature: Samples\n\n"
+	for name, dsl := range map[string]string{
+		"of text files":     pipeline(orders, `@step("sample", fraction=0.1, seed=3)`),
+		"of Parquet files":  pipeline(days, `@step("filter", where="amount > 50")`, `@step("sample", n=300)`, `@step("derive", x="100 % (amount % 9)")`),
+		"of quoted lines":   pipeline(`@source("file://notes.csv", on_error=fail)`, `@step("sample", n=40)`),
+		"in further slices": pipeline(days, `@step("sample", name="half", fraction=0.5)`+small, `@step("sample", n=90, seed=1)`+large),
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := &taskstest.Cluster{Workers: 2, TaskBytes: 16 << 10, FailureRate: 0.02}
+			if want := checkAsTasks(t, dir, language+dsl, c, 0); strings.Count(want.files["rows.csv"], "\n") < 40 || uses(c.Report, "one task") {
+				t.Errorf("got too few rows, or only one task: %v %+v", want.err, c.Report)
+			}
+		})
+	}
+	if compileIn(t, dir, language+pipeline(orders, `@step("sort", by=[amount])`, `@step("sample", n=9)`)).SamplesByFile {
+		t.Error("a sample of sorted rows is divided")
+	}
+}

@@ -33,7 +33,7 @@ type SourceReader struct {
 	split   Split // the split that cur reads
 	base    int64
 	sawData bool // at least one split was not an empty file
-	shared  bool // other slices read other splits of this source
+	shared  bool // other slices may read other splits of this source, so the offsets of each start afresh
 	// mayBeEmpty is Share.MayBeEmpty.
 	mayBeEmpty bool
 
@@ -114,7 +114,7 @@ func (in *Input) Read(ctx context.Context, partsPerChunk int) (*SourceReader, er
 		in.ReportSkipped(l)
 	}
 	shared := in.Slice.Copies > 1
-	return in.read(ctx, Share{assignSplits(l.Splits, in.Slice.Slice), shared && len(l.Splits) > 1 || l.Skipped > 0}, shared, partsPerChunk)
+	return in.read(ctx, Share{assignSplits(l.Splits, in.Slice.Slice), shared && len(l.Splits) > 1 || l.Skipped > 0}, shared || in.Slice.Plan.SamplesByFile, partsPerChunk)
 }
 
 func (in *Input) read(ctx context.Context, share Share, shared bool, partsPerChunk int) (*SourceReader, error) {

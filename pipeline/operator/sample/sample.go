@@ -112,6 +112,9 @@ func (s *fixedSample) Worker(number, input int) operator.Push {
 
 // Seal implements operator.Holder.
 func (s *fixedSample) Seal(ctx context.Context) (err error) {
+	if s.Exports() {
+		return s.Ordering.Seal(ctx)
+	}
 	selected := s.Sorter
 	defer func() { err = errors.Join(err, selected.Close()) }()
 	s.Sorter = spill.NewSorter(s.Account, "sample on disk", []vector.SortKey{{Column: len(s.Fields) + 1}})
