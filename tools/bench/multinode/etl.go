@@ -12,7 +12,6 @@ import (
 	"github.com/runink/runink/tools/bench/engine"
 	"github.com/runink/runink/tools/bench/measure"
 	"github.com/runink/runink/tools/duckdb"
-	"github.com/runink/runink/tools/testcluster/namespaces"
 )
 
 // etlJob is a job whose output is about as large as its input.
@@ -153,34 +152,17 @@ func (e *etlBench) runJob(ctx context.Context, job etlJob, nodes int) (byNode []
 	if err != nil {
 		return nil, err
 	}
-	before, err := e.sliceCPUByNode()
+	r, err := e.runBundle(ctx, bundle, nil)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := e.runBundle(ctx, bundle, nil); err != nil {
-		return nil, err
-	}
-	if byNode, err = e.sliceCPUByNode(); err != nil {
-		return nil, err
-	}
-	for i := range byNode {
-		byNode[i] -= before[i]
+	for _, cpu := range r.byNode {
+		byNode = append(byNode, cpu.slices)
 	}
 	if err := e.checkOutput(job, dir); err != nil {
 		return nil, err
 	}
 	return byNode, os.RemoveAll(e.store.File("s3://bench/" + dir))
-}
-
-func (e *etlBench) sliceCPUByNode() (seconds []float64, _ error) {
-	for _, n := range e.c.Nodes {
-		cpu, err := measure.TreeCPU("/proc", n.PID(namespaces.Keeper))
-		if err != nil {
-			return nil, err
-		}
-		seconds = append(seconds, cpu.ByRole["slices"])
-	}
-	return seconds, nil
 }
 
 func (e *etlBench) checkOutput(job etlJob, dir string) error {

@@ -73,11 +73,14 @@ func Scale(ctx context.Context, b *measure.Bench) error {
 	}
 	s.ETLTaskSize = strconv.Itoa(int(min(scale/2, 1) * slicechan.DefaultTaskBytes))
 	s.SkewRows = int(scale * skewRowsPerScale)
-	joins, err := engine.SkewData(ctx, b, s.SkewRows)
-	if err != nil {
-		return err
+	s.Tables = []string{tpch}
+	if slices.Contains(s.Parts, "skew") {
+		joins, err := engine.SkewData(ctx, b, s.SkewRows)
+		if err != nil {
+			return err
+		}
+		s.Tables = append(s.Tables, joins)
 	}
-	s.Tables = []string{tpch, joins}
 	if slices.Contains(s.Parts, "etl") {
 		shipments, err := engine.ShipmentData(ctx, b, tpch)
 		if err != nil {
@@ -253,8 +256,9 @@ func (s *scaleBench) build(ctx context.Context, name, dsl string) (string, error
 // scaleRun is one finished run.
 type scaleRun struct {
 	*v1.Run
-	wall float64 // seconds from the submission to the commit
-	cpu  measure.CPUTime
+	wall   float64 // seconds from the submission to the commit
+	cpu    measure.CPUTime
+	byNode []nodeCPU
 }
 
 // run runs a query and checks that it has the same output as before. during may be nil.
@@ -277,7 +281,8 @@ func (s *scaleBench) run(ctx context.Context, query string, nodes int, during fu
 // runBundle runs a bundle until all its slices have exited. during may be nil.
 func (s *scaleBench) runBundle(ctx context.Context, bundle string, during func(id string) error) (r scaleRun, err error) {
 	before, err := nodesCPU()
-	if err != nil {
+	nodesBefore, nodesErr := s.cpuByNode()
+	if err := errors.Join(err, nodesErr); err != nil {
 		return r, err
 	}
 	id, err := s.c.CLI.Run(ctx, "run", bundle, "--herd", measure.Herd, "--task-size", s.TaskSize)
@@ -298,18 +303,31 @@ func (s *scaleBench) runBundle(ctx context.Context, bundle string, during func(i
 		r.Run, err = s.getRun(ctx, id)
 	}
 	after, cpuErr := nodesCPU()
-	if err := errors.Join(err, cpuErr); err != nil {
+	r.byNode, nodesErr = s.cpuByNode()
+	if err := errors.Join(err, cpuErr, nodesErr); err != nil {
 		logs, _ := s.c.CLI.Run(ctx, "logs", id) // best effort, for the message
 		return r, fmt.Errorf("%s: %w\n%s", filepath.Base(bundle), err, logs)
 	}
 	r.cpu, r.wall = after.Minus(before), r.Ended.AsTime().Sub(r.Submitted.AsTime()).Seconds()
+	for i := range r.byNode {
+		r.byNode[i] = r.byNode[i].minus(nodesBefore[i])
+	}
 	if os.Getenv("RUNINK_BENCH_STAGES") != "" {
+		r.printTimes()
 		for _, command := range []string{"ps", "logs"} {
 			text, _ := s.c.CLI.Run(ctx, command, id) // best effort, because it is only a diagnostic
 			fmt.Fprintln(os.Stderr, text)
 		}
 	}
 	return r, nil
+}
+
+// printTimes prints when each stage ran, and the CPU time of each node.
+func (r scaleRun) printTimes() {
+	for _, x := range r.GetScaling().GetStages() {
+		fmt.Fprintf(os.Stderr, "%6d to %6d ms: %s, %d tasks, %.0f MB from other nodes\n", x.StartMillis, x.EndMillis, x.Name, x.Tasks, float64(x.RemoteBytes)/1e6)
+	}
+	fmt.Fprintf(os.Stderr, "%.2f s in all; CPU by node: %v\n", r.wall, r.byNode)
 }
 
 // work returns the time that all tasks took and the part of it that was repeated, in seconds, and the smallest share
@@ -387,23 +405,6 @@ func (s *scaleBench) measureCPU(ctx context.Context) error {
 		measure.Result{Name: "cpu/smallest-share", Value: 100 * minimum, Unit: "%", Note: "the least that any node did of any query's work"},
 		measure.Result{Name: "cpu/shuffled", Value: written, Unit: "MB", Note: fmt.Sprintf("written to shuffle files by all queries, which sent %.0f MB between nodes", remote)},
 	)
-}
-
-func (s *scaleBench) measureSpeedup(ctx context.Context) error {
-	var wall [2][]float64
-	for _, query := range s.Queries {
-		for i, nodes := range []int{1, 6} {
-			r, err := s.run(ctx, query+".sql", nodes, nil)
-			if err != nil {
-				return err
-			}
-			wall[i] = append(wall[i], r.wall)
-		}
-		one, six := wall[0][len(wall[0])-1], wall[1][len(wall[1])-1]
-		fmt.Fprintf(os.Stderr, "   %s: %.1f s on one node, %.1f s on six: %.2f times as fast\n", query, one, six, one/six)
-	}
-	note := fmt.Sprintf("geometric mean of %d TPC-H queries in SQL, on six nodes with %g CPUs each, from submission to commit", len(s.Queries), nodeCPUs)
-	return s.report(measure.Result{Name: "speedup", Value: geometricMean(wall[1]), Unit: "s", Note: note}.WithPeer("one node", geometricMean(wall[0]), measure.LowerIsBetter))
 }
 
 func (s *scaleBench) measureSkew(ctx context.Context) error {

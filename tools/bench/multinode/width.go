@@ -108,10 +108,12 @@ func (w *widthBench) run(ctx context.Context, job engine.Job, workers int) (_ *e
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, own.Close()) }()
-	err = w.listen(ctx, widthPeer(0), own)
+	description, err := own.Describe(ctx) // The coordinator refuses workers with another protocol.
+	description.Slots = 4
+	err = errors.Join(err, w.listen(ctx, widthPeer(0), own))
 	var list []tasks.Peer
 	for i := 1; i <= workers && err == nil; i++ {
-		list, err = append(list, widthPeer(i)), w.listen(ctx, widthPeer(i), simulatedWorker{slice: job.Slice})
+		list, err = append(list, widthPeer(i)), w.listen(ctx, widthPeer(i), simulatedWorker{description: description})
 	}
 	if err != nil {
 		return nil, err
@@ -158,11 +160,11 @@ func (constantFile) Verify() error { return nil }
 // simulatedWorker finishes every task at once. It reports large outputs, but they are empty when they are fetched.
 type simulatedWorker struct {
 	tasks.Client
-	slice string
+	description tasks.Description
 }
 
 func (w simulatedWorker) Describe(context.Context) (tasks.Description, error) {
-	return tasks.Description{Slice: w.slice, Slots: 4}, nil
+	return w.description, nil
 }
 
 func (simulatedWorker) Run(_ context.Context, req *tasks.Request, started func()) (*tasks.Response, error) {

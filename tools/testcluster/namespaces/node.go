@@ -31,9 +31,9 @@ const (
 	Agent  = "agent"
 )
 
-// tunnel is the userspace WireGuard implementation, which lets jobs span nodes even if the kernel has no WireGuard.
+// Tunnel is the userspace WireGuard implementation, which lets jobs span nodes even if the kernel has no WireGuard.
 // The agent adopts its device.
-const tunnel = "wireguard-go"
+const Tunnel = "wireguard-go"
 
 // Node is one machine. Its methods are not safe for concurrent use.
 type Node struct {
@@ -220,16 +220,16 @@ func (n *Node) startTunnel() error {
 	if n.command(context.Background(), "ip", "link", "show", netpol.WireGuardDevice).Run() == nil {
 		return nil
 	}
-	if err := n.run(tunnel, []string{tunnel, "--foreground", netpol.WireGuardDevice}); err != nil {
+	if err := n.run(Tunnel, []string{Tunnel, "--foreground", netpol.WireGuardDevice}); err != nil {
 		return err
 	}
-	for n.Running(tunnel) {
+	for n.Running(Tunnel) {
 		if _, err := os.Stat(n.root("/run/wireguard/" + netpol.WireGuardDevice + ".sock")); err == nil {
 			return nil
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	return fmt.Errorf("%s on %s exited: %s", tunnel, n.Name, n.tail(tunnel))
+	return fmt.Errorf("%s on %s exited: %s", Tunnel, n.Name, n.tail(Tunnel))
 }
 
 func (n *Node) run(name string, args []string) error {
@@ -428,8 +428,8 @@ func (n *Node) destroy() error {
 		return nil
 	}
 	err := n.PowerOff()
-	if n.components[tunnel] != nil {
-		err = errors.Join(err, n.Signal(tunnel, syscall.SIGKILL))
+	if n.components[Tunnel] != nil {
+		err = errors.Join(err, n.Signal(Tunnel, syscall.SIGKILL))
 	}
 	if n.cgroup != "" {
 		err = errors.Join(err, removeGroups(n.root("/run/cgroup/"+n.cgroup)))
