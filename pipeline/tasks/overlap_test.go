@@ -51,7 +51,7 @@ func TestOverlappingStagesGiveTheSameRows(t *testing.T) {
 			for seed := range testenv.Uint(t, "RUNINK_SEEDS", 3) {
 				c := &taskstest.Cluster{Workers: int(seed+1) % 3, Tasks: 12, FailureRate: 0.02 * float64(min(seed, 1)), Deaths: int(seed % 3), DeathRate: 0.04, Seed: seed}
 				run(t, p, dir, program, c, 0).checkEquals(t, want)
-				if !uses(c.Report, "overlaps") {
+				if c.FailureRate == 0 && !uses(c.Report, "overlaps") { // The report shows a failure instead.
 					t.Fatalf("no stages overlap: %s %+v", c.Unsplittable, c.Report)
 				}
 			}

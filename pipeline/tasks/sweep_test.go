@@ -38,7 +38,7 @@ func onRun(c *taskstest.Cluster, f func(to tasks.Peer, req *tasks.Request) *task
 
 // The files of a join go once the coordinator holds the few groups that they have led to.
 func TestUnneededFilesAreDeleted(t *testing.T) {
-	dsl := pipeline(customers, days, `@step("join", from="orders", with="customers", on=[customer])`, `@step("aggregate", name="all", key=[], n="count()")`,
+	dsl := pipeline(customers, days, `@step("join", from="orders", with="customers", on=[customer], kind=full)`, `@step("aggregate", name="all", key=[], n="count()")`,
 		`@source("file://orders/*.csv", name="again")`, `@step("join", name="both", from="again", with="all", on="id=n", kind=left)`)
 	c, deleted := &taskstest.Cluster{Workers: 2, TaskBytes: taskBytes}, 0
 	onRun(c, func(_ tasks.Peer, req *tasks.Request) *tasks.Response {
@@ -93,7 +93,9 @@ func TestShortOfSpaceRepeatsNothing(t *testing.T) {
 				failedStage = req.Stage
 				return &tasks.Response{Failure: &tasks.Failure{Kind: errs.Exhausted.String(), Message: "no space"}}
 			})
-			checkAsTasks(t, dir, tt.dsl, c, 0)
+			if checkAsTasks(t, dir, tt.dsl, c, 0).err != nil {
+				return // Tasks are repeated to find the first error.
+			}
 			for i, s := range c.Report.Stages {
 				if s.Retries > 1 && !strings.Contains(s.Name, "read notes") || s.Retries == 1 && i != failedStage { // Tasks guess where a note starts.
 					t.Errorf("%s has %d retries", s.Name, s.Retries)

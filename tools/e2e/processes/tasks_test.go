@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/netpol"
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/testcluster"
 	"github.com/runink/runink/tools/testcluster/namespaces"
@@ -245,7 +246,7 @@ func (l *lake) must(err error) {
 // TPC-H Q3 reads Parquet files from S3 on three nodes, without @parallel. Whatever happens during its shuffle, the rows
 // are those of the local run.
 //
-//test:covers pipeline/tasks pipeline/engine/shuffle pipeline/runtime/tasks.go agent/scaling.go agent/pipeline/scaling.go
+//test:covers pipeline/tasks pipeline/engine/shuffle pipeline/runtime/tasks.go agent/scaling.go agent/pipeline/scaling.go agent/direct agent/directconns.go
 //test:covers controlplane/runs/scaling.go controlplane/runs/lifecycle/workers.go controlplane/runs/placement controlplane/scheduler/workers.go
 func TestQueryOnThreeNodes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
@@ -268,6 +269,11 @@ func TestQueryOnThreeNodes(t *testing.T) {
 		id := strings.TrimSpace(l.mustRun("run", l.bundle, "--herd", "sales"))
 		if run, _ := l.finish(ctx, id); run.Scaling != nil || len(run.Regions) != 1 || run.Regions[0].Epoch != 1 {
 			t.Errorf("want one attempt of one slice:\n%s", l.describeRun(id))
+		}
+	})
+	subtest("shuffles bypass the tunnel", func(t *testing.T) {
+		if fetched, tunnelled := l.measureShuffles(ctx); tunnelled >= fetched {
+			t.Errorf("the tasks fetched %d bytes, and the tunnels carried %d", fetched, tunnelled)
 		}
 	})
 	subtest("a worker's node loses power", func(t *testing.T) {
@@ -324,6 +330,39 @@ func TestQueryOnThreeNodes(t *testing.T) {
 			t.Errorf("the store throttled only %d requests", l.requests.Load()/3)
 		}
 	})
+	subtest("a firewall allows only the tunnel", func(t *testing.T) {
+		const rules = "nft 'add table inet site; add chain inet site in { type filter hook input priority 0; }; add rule inet site in tcp dport 7463 drop'"
+		for _, n := range l.c.Nodes {
+			if out, err := n.Shell(ctx, 0, 0, "/", "PATH=$PATH:/usr/sbin "+rules).CombinedOutput(); err != nil {
+				t.Fatalf("%v: %s", err, out)
+			}
+		}
+		if fetched, tunnelled := l.measureShuffles(ctx); tunnelled < fetched {
+			t.Errorf("the tasks fetched %d bytes, but the tunnels carried only %d", fetched, tunnelled)
+		}
+	})
+}
+
+// measureShuffles runs the query, and returns the bytes that tasks fetched from other nodes and that the tunnels carried.
+func (l *lake) measureShuffles(ctx context.Context) (fetched, tunnelled int64) {
+	received := func() (sum int64) {
+		for _, n := range l.c.Nodes {
+			devices, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", n.PID(namespaces.Agent)))
+			_, counters, _ := strings.Cut(string(devices), netpol.WireGuardDevice+":")
+			var bytes int64
+			_, scanErr := fmt.Sscan(counters, &bytes)
+			l.must(errors.Join(err, scanErr))
+			sum += bytes
+		}
+		return sum
+	}
+	before := received()
+	id, _, _ := l.halfway(ctx)
+	run, _ := l.finish(ctx, id)
+	for _, s := range run.Scaling.Stages {
+		fetched += s.RemoteBytes
+	}
+	return fetched, received() - before
 }
 
 const lakeSteps = `package lake
