@@ -52,6 +52,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 		p.Nulls = plan.NullsSQL
 	}
 	p.OrdersBranches = s.Language.OrdersBranches && p.Stream == nil && s.MergesBranches()
+	p.SamplesByFile = s.Language.SamplesByFile && p.Stream == nil && p.SamplesOnlyRecords()
 	placement.CheckSameSlice(s.Graph, p)
 	placement.CheckKeyOrder(s.Graph, p)
 	p.SetVersion(s.minimumVersion(p))

@@ -36,6 +36,8 @@ type Version struct {
 	StagesOutputs bool
 	// OrdersBranches merges the branches of one stream one after another, instead of batch by batch.
 	OrdersBranches bool
+	// SamplesByFile lets the choice of a sample depend on each row's position in its file, instead of in the whole source.
+	SamplesByFile bool
 	// ParallelMeansWorkers makes @parallel in a batch pipeline a number of workers, instead of copies of a slice.
 	// Otherwise only a cluster that runs tasks does so.
 	ParallelMeansWorkers bool
@@ -48,7 +50,7 @@ type Version struct {
 func Versions() []Version {
 	return []Version{
 		{Name: "0.4", Nulls: "reject", GuessesSectionNumbers: true, ReadsLiterally: true, AllowsChangesAsRows: true, AllowsMisspeltMembers: true, AllowsNarrowerCopies: true, AllowsLostExclusions: true},
-		{Name: "0.5", Nulls: "sql", KeepsDeclaredTypes: true, StagesOutputs: true, OrdersBranches: true, ParallelMeansWorkers: true, PrunesEdges: true},
+		{Name: "0.5", Nulls: "sql", KeepsDeclaredTypes: true, StagesOutputs: true, OrdersBranches: true, SamplesByFile: true, ParallelMeansWorkers: true, PrunesEdges: true},
 	}
 }
 

@@ -23,7 +23,11 @@ const (
 
 // sourceTasksPerSlot makes the tasks of a small source smaller, so that it can keep several nodes busy too. Later
 // stages usually wait for such a source, because it is the right side of a join.
-const sourceTasksPerSlot = 12
+// Its tasks are still at most smallestShare times smaller than usual.
+const (
+	sourceTasksPerSlot = 12
+	smallestShare      = 8
+)
 
 // divideSources divides each source into the shares of its tasks.
 func (c *Coordinator) divideSources(ctx context.Context, sl *planSlice) error {
@@ -39,7 +43,7 @@ func (c *Coordinator) divideSources(ctx context.Context, sl *planSlice) error {
 			continue
 		}
 		total := files.Share{Splits: src.Splits}.Bytes()
-		size := max(min(c.cfg.TaskBytes, total/int64(sourceTasksPerSlot*sl.home.Description.Slots)), c.cfg.TaskBytes/8, total/maxTasks, 1)
+		size := max(min(c.cfg.TaskBytes, total/int64(sourceTasksPerSlot*sl.home.Description.Slots)), c.cfg.TaskBytes/smallestShare, total/maxTasks, 1)
 		var err error
 		sl.shares[i], err = src.Input.Divide(ctx, src.Listing, size)
 		if s, ok := src.Input.Source.(files.Suspender); ok && err == nil && src.Readers() == 0 {
@@ -71,7 +75,11 @@ func (c *Coordinator) runSlices() error {
 
 func (c *Coordinator) runStages(d *engine.Division) error {
 	for i := range d.Stages {
-		if err := c.planStage(&d.Stages[i]).run(); err != nil {
+		p := c.slice.early
+		if p == nil || i > 0 {
+			p = c.planStage(&d.Stages[i], false)
+		}
+		if err := p.run(); err != nil {
 			return err
 		}
 		c.current++
@@ -114,10 +122,15 @@ type stagePlan struct {
 	pacedStart *engine.PooledStep        // set if the stage starts at such a step, and needs no cut there
 	// hasDeferred is true once a step has left its rows for a later engine stage. The cuts after that step get none.
 	hasDeferred bool
+
+	firstStage int // the number of its first stage of tasks
+	// isEarly is true if its first segment is a follower. isAtLastSegment is true while its last one is being run.
+	isEarly, isAtLastSegment bool
 }
 
-func (c *Coordinator) planStage(info *engine.StageInfo) *stagePlan {
+func (c *Coordinator) planStage(info *engine.StageInfo, isEarly bool) *stagePlan {
 	p := &stagePlan{Coordinator: c, info: info, inputs: map[int]Input{}, choices: map[int]string{}, pooled: map[int]engine.PooledStep{}}
+	p.firstStage, p.isEarly = len(c.stages), isEarly
 	p.choosePooled()
 	memory := c.slice.home.Description.Memory / 3 // Building the shared inputs takes half as much again.
 	// broadcast reports whether every worker should hold a dataset in memory.
@@ -162,8 +175,9 @@ func (p *stagePlan) run() error {
 	info := p.info
 	var spooled dataset // the first input of the join at which the stage starts, if it is cut there
 	var err error
-	first := len(p.stages)
+	p.isAtLastSegment = len(p.cuts) == 0
 	switch {
+	case p.isEarly:
 	case info.Source != nil:
 		err = p.readSource()
 	case info.Input.Kind() == engine.ChannelState:
@@ -180,7 +194,7 @@ func (p *stagePlan) run() error {
 			return err
 		}
 		// After a union, earlier engine stages have written to this channel too. Their rows have been joined already.
-		left := slices.DeleteFunc(p.written(engine.ChannelLeft.Of(block)), func(part Part) bool { return part.Stage < first })
+		left := slices.DeleteFunc(p.written(engine.ChannelLeft.Of(block)), func(part Part) bool { return part.Stage < p.firstStage })
 		if block == info.Block && info.Input.Kind() != engine.ChannelEdge {
 			left = spooled
 		}
@@ -190,6 +204,7 @@ func (p *stagePlan) run() error {
 		if i := slices.IndexFunc(info.Joins, func(join engine.JoinInfo) bool { return join.Block == block }); i >= 0 {
 			err = p.resumeAt(info.Joins[i], left)
 		} else {
+			p.isAtLastSegment = block == slices.Max(p.cuts)
 			err = p.runPooled(p.pooled[block], left)
 		}
 	}
