@@ -244,9 +244,11 @@ func (d *deployment) build(x *project.Pipeline, sources []source, up *uploader, 
 	}
 	for i := range p.Blocks {
 		if sink := &p.Blocks[i]; sink.Kind == plan.KindSink && sink.ManagedTable() != "" {
-			to.Writes = append(to.Writes, &v1.ProjectTable{Name: sink.ManagedTable(), Columns: table.SchemaOf(p, sink, nil).TypesByName()})
+			d := table.DescribeSink(p, sink)
+			to.Writes = append(to.Writes, &v1.ProjectTable{Name: sink.ManagedTable(), Columns: d.Types, Pii: d.Marks, Layout: d.Layout})
 		}
 	}
+	to.Partitioning = p.Partitioned.String()
 	return nil
 }
 

@@ -23,6 +23,10 @@ type Query struct {
 	// Visible reports whether the caller may see a herd. Other herds are omitted from the result.
 	Visible func(herd string) bool
 
+	// Writers is set if Dataset is a managed table. It holds the runs whose rows the table has, which after a restore are
+	// not the last that wrote it.
+	Writers []string
+
 	Column      string // trace this column; requires Dataset
 	ListColumns bool   // list the columns of Dataset
 	// Plan returns the plan of a run. Column queries need the plan, because a Record does not store columns.
@@ -128,6 +132,12 @@ func (w *walk) fromDataset() error {
 	if !w.q.Visible(herd) {
 		return notFound
 	}
+	followsWriters := w.q.Up && w.q.Writers != nil
+	if followsWriters {
+		if err := w.visitWriters(uri); err != nil {
+			return err
+		}
+	}
 	useCount := 0
 	var err error
 	prefix := usePrefix + escapeDataset(w.q.Dataset) + "/"
@@ -143,6 +153,9 @@ func (w *walk) fromDataset() error {
 			return false
 		}
 		run := key[strings.LastIndexByte(key, '/')+1:]
+		if u.Written && followsWriters {
+			return true
+		}
 		if u.Written && w.q.Up || !u.Written && w.q.Down {
 			err = w.visit(run, uri, u.Digest, u.Written, 1)
 			return err == nil
@@ -175,7 +188,7 @@ func (w *walk) followRootByName(usedByPipeline bool) (err error) {
 	}
 	for _, up := range []bool{true, false} {
 		switch {
-		case err != nil || up && !w.q.Up || !up && !w.q.Down:
+		case err != nil || up && (!w.q.Up || w.q.Writers != nil) || !up && !w.q.Down:
 		case usedByPipeline:
 			err = w.followPipelineDataset(root, w.q.Dataset, up, 0)
 		default:

@@ -1,6 +1,9 @@
 package governance
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // maxSnapshots is how many snapshots a table's node names.
 const maxSnapshots = 3
@@ -31,6 +34,28 @@ func (w *walk) followWriters(rec *Record, n *Node, depth int) error {
 			if err := w.addPipeline(w.nodeID(rec, n), DatasetID(rec.Herd, n.Name), usage, true, depth+1); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+// visitWriters starts the walk in Query.Writers.
+func (w *walk) visitWriters(uri string) error {
+	for _, run := range w.q.Writers {
+		writer, err := w.record(run)
+		if err != nil {
+			return err
+		}
+		if writer == nil {
+			continue
+		}
+		for _, output := range writer.Nodes {
+			if output.Written && output.Name == uri {
+				err = cmp.Or(err, w.visit(run, uri, output.Digest, true, 1))
+			}
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

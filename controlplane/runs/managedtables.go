@@ -22,9 +22,10 @@ func tableWrites(spec *model.Spec, built, marked *plan.Plan) (writes []metastore
 		if b.Kind != plan.KindSink || b.ManagedTable() == "" {
 			continue
 		}
+		masked := built.MaskedColumns(b, spec.Mask)
 		w := metastore.Write{
-			Block: b.Name, Table: b.ManagedTable(), Appends: b.Appends, Schema: table.SchemaOf(marked, b, built.MaskedColumns(b, spec.Mask)),
-			Rewrites: table.Rewrites(built, b), Layout: table.LayoutOf(built, b),
+			Block: b.Name, Table: b.ManagedTable(), Appends: b.Appends, Schema: table.SchemaOf(marked, b, masked),
+			Rewrites: table.Rewrites(built, b), Layout: table.LayoutOf(built, b), Origins: metastore.OriginsIn(built, b, masked),
 		}
 		if b.Range != nil {
 			w.Partition = &metastore.Partition{Name: spec.Params[plan.ParamPartition]}

@@ -130,3 +130,59 @@ func (p *Plan) AddedMarks(built *Plan, schema string) (columns []string) {
 	}
 	return columns
 }
+
+// MarkSources returns, for each column of a sink, the columns of sources whose marks would hide it from viewers. It follows the
+// rules of WithMarks and SuspectedPII backwards.
+func (p *Plan) MarkSources(sink *Block) map[string][]ColumnRef {
+	inherits := p.markParents()
+	sourcesOf := map[string][]string{} // by schema
+	for _, b := range p.Blocks {
+		if b.Kind == KindSource {
+			sourcesOf[b.Out] = append(sourcesOf[b.Out], b.Name)
+		}
+	}
+	sources := map[string][]ColumnRef{}
+	for _, f := range p.Schemas[sink.In[0]].Fields {
+		isVisited := map[schemaColumn]bool{}
+		for queue := []schemaColumn{{sink.In[0], f.Name}}; len(queue) > 0; queue = queue[1:] {
+			if c := queue[0]; !isVisited[c] {
+				isVisited[c], queue = true, append(queue, inherits[c]...)
+				for _, block := range sourcesOf[c.schema] {
+					sources[f.Name] = append(sources[f.Name], ColumnRef{block, c.name})
+				}
+			}
+		}
+	}
+	return sources
+}
+
+// markParents returns, for each column, those from which it inherits a mark or a suspicion directly.
+func (p *Plan) markParents() map[schemaColumn][]schemaColumn {
+	parents := map[schemaColumn][]schemaColumn{}
+	inherit := func(to schemaColumn, from ...schemaColumn) { parents[to] = append(parents[to], from...) }
+	for schema, copies := range p.schemaCopies() {
+		for _, to := range slices.Compact(copies) {
+			for _, f := range p.Schemas[schema].Fields {
+				inherit(schemaColumn{to, f.Name}, schemaColumn{schema, f.Name})
+			}
+		}
+	}
+	for from, derived := range p.derivedColumns() {
+		for _, to := range derived {
+			inherit(to, from)
+		}
+	}
+	for _, c := range p.Columns {
+		if !c.Unknown || c.NotPII {
+			continue
+		}
+		if b := p.Find(c.Block); b != nil && b.Step != nil && b.Step.Func != "" {
+			for _, in := range b.In {
+				for _, f := range p.Schemas[in].Fields {
+					inherit(schemaColumn{b.Out, c.Field}, schemaColumn{in, f.Name})
+				}
+			}
+		}
+	}
+	return parents
+}

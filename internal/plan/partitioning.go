@@ -141,8 +141,11 @@ func (p *Partitioning) Calendar() (*Calendar, error) {
 	return c, err
 }
 
-// String describes the intervals, but not where they begin.
+// String describes the intervals, but not where they begin. It returns "" for nil.
 func (p *Partitioning) String() string {
+	if p == nil {
+		return ""
+	}
 	if p.Zone == "" {
 		return "by " + p.By
 	}

@@ -199,6 +199,8 @@ func (c *compiler) afterWrite(x *Pipeline, sink *plan.Block, rows table.Schema) 
 	}
 	extended, err := extend(name, rows)
 	if err == nil {
+		omitted := extended.Omitted(rows) // The table keeps them, but a reader would get only nulls.
+		extended.Fields = slices.DeleteFunc(extended.Fields, func(f plan.Field) bool { return slices.Contains(omitted, f.Name) })
 		return table.Info{Schema: extended, Rows: old.Rows}
 	}
 	if c.ChecksWrites { // The pipeline itself is valid, so a plan can still show what its change breaks.

@@ -58,7 +58,7 @@ func (c *copier) copyColumnar(f format.Columnar, in *io.SectionReader, out io.Wr
 	for i := range inFields {
 		field := &inFields[i]
 		field.Rules, field.Default, field.Epoch = nil, nil, "" // these apply to the run's input files, not to its output
-		source.Columns = append(source.Columns, format.Column{Name: field.Name, Text: field.Type == "string", Null: field.Nullable, Field: *field})
+		source.Columns = append(source.Columns, format.Column{Name: field.Name, Text: field.Type == "string", Null: field.Nullable, Optional: field.Optional, Field: *field})
 	}
 	outFields, options := slices.Clone(inFields), c.Sink.FileOptions().TableOptions
 	options.Types = maps.Clone(options.Types)

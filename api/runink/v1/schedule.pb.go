@@ -1290,6 +1290,7 @@ type ProjectPipeline struct {
 	Inputs        []*RunInput     `protobuf:"bytes,3,rep,name=inputs,proto3" json:"inputs,omitempty"`                         // as in PutScheduleRequest
 	Writes        []*ProjectTable `protobuf:"bytes,4,rep,name=writes,proto3" json:"writes,omitempty"`                         // the tables that the pipeline writes; ApplyProject takes them from the bundle instead
 	HasErrors     bool            `protobuf:"varint,5,opt,name=has_errors,json=hasErrors,proto3" json:"has_errors,omitempty"` // for PlanProject: the pipeline has errors of its own, and not only an input whose writer has some
+	Partitioning  string          `protobuf:"bytes,6,opt,name=partitioning,proto3" json:"partitioning,omitempty"`             // such as "by day in Europe/Paris", or empty; ApplyProject takes it from the bundle instead
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1359,10 +1360,19 @@ func (x *ProjectPipeline) GetHasErrors() bool {
 	return false
 }
 
+func (x *ProjectPipeline) GetPartitioning() string {
+	if x != nil {
+		return x.Partitioning
+	}
+	return ""
+}
+
 type ProjectTable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                                 // TABLE or SCHEMA.TABLE
 	Columns       map[string]string      `protobuf:"bytes,2,rep,name=columns,proto3" json:"columns,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the type of each column, as in TableColumn
+	Pii           map[string]string      `protobuf:"bytes,3,rep,name=pii,proto3" json:"pii,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`         // the kind of personal data in each marked column
+	Layout        string                 `protobuf:"bytes,4,opt,name=layout,proto3" json:"layout,omitempty"`                                                                             // such as "partitioned by day on column sold", or "not partitioned"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1409,6 +1419,20 @@ func (x *ProjectTable) GetColumns() map[string]string {
 		return x.Columns
 	}
 	return nil
+}
+
+func (x *ProjectTable) GetPii() map[string]string {
+	if x != nil {
+		return x.Pii
+	}
+	return nil
+}
+
+func (x *ProjectTable) GetLayout() string {
+	if x != nil {
+		return x.Layout
+	}
+	return ""
 }
 
 type PlanProjectRequest struct {
@@ -1892,18 +1916,24 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"C\n" +
 	"\x0fProjectSettings\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xf1\x01\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x95\x02\n" +
 	"\x0fProjectPipeline\x12\x1b\n" +
 	"\x04name\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12D\n" +
 	"\rbundle_digest\x18\x02 \x01(\tB\x1f\xbaH\x1cr\x1a2\x18^(sha256:[0-9a-f]{64})?$R\fbundleDigest\x12+\n" +
 	"\x06inputs\x18\x03 \x03(\v2\x13.runink.v1.RunInputR\x06inputs\x12/\n" +
 	"\x06writes\x18\x04 \x03(\v2\x17.runink.v1.ProjectTableR\x06writes\x12\x1d\n" +
 	"\n" +
-	"has_errors\x18\x05 \x01(\bR\thasErrors\"\x9e\x01\n" +
+	"has_errors\x18\x05 \x01(\bR\thasErrors\x12\"\n" +
+	"\fpartitioning\x18\x06 \x01(\tR\fpartitioning\"\xa2\x02\n" +
 	"\fProjectTable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12>\n" +
-	"\acolumns\x18\x02 \x03(\v2$.runink.v1.ProjectTable.ColumnsEntryR\acolumns\x1a:\n" +
+	"\acolumns\x18\x02 \x03(\v2$.runink.v1.ProjectTable.ColumnsEntryR\acolumns\x122\n" +
+	"\x03pii\x18\x03 \x03(\v2 .runink.v1.ProjectTable.PiiEntryR\x03pii\x12\x16\n" +
+	"\x06layout\x18\x04 \x01(\tR\x06layout\x1a:\n" +
 	"\fColumnsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
+	"\bPiiEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc0\x01\n" +
 	"\x12PlanProjectRequest\x12\x1b\n" +
@@ -1960,7 +1990,7 @@ func file_runink_v1_schedule_proto_rawDescGZIP() []byte {
 	return file_runink_v1_schedule_proto_rawDescData
 }
 
-var file_runink_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_runink_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_runink_v1_schedule_proto_goTypes = []any{
 	(*Schedule)(nil),                       // 0: runink.v1.Schedule
 	(*PutScheduleRequest)(nil),             // 1: runink.v1.PutScheduleRequest
@@ -1989,60 +2019,62 @@ var file_runink_v1_schedule_proto_goTypes = []any{
 	nil,                                    // 24: runink.v1.Schedule.ParamsEntry
 	nil,                                    // 25: runink.v1.PutScheduleRequest.ParamsEntry
 	nil,                                    // 26: runink.v1.ProjectTable.ColumnsEntry
-	(*RunInput)(nil),                       // 27: runink.v1.RunInput
-	(*timestamppb.Timestamp)(nil),          // 28: google.protobuf.Timestamp
-	(*RunTerms)(nil),                       // 29: runink.v1.RunTerms
+	nil,                                    // 27: runink.v1.ProjectTable.PiiEntry
+	(*RunInput)(nil),                       // 28: runink.v1.RunInput
+	(*timestamppb.Timestamp)(nil),          // 29: google.protobuf.Timestamp
+	(*RunTerms)(nil),                       // 30: runink.v1.RunTerms
 }
 var file_runink_v1_schedule_proto_depIdxs = []int32{
 	24, // 0: runink.v1.Schedule.params:type_name -> runink.v1.Schedule.ParamsEntry
-	27, // 1: runink.v1.Schedule.inputs:type_name -> runink.v1.RunInput
-	28, // 2: runink.v1.Schedule.added:type_name -> google.protobuf.Timestamp
-	28, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
-	28, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
-	28, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
-	29, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
+	28, // 1: runink.v1.Schedule.inputs:type_name -> runink.v1.RunInput
+	29, // 2: runink.v1.Schedule.added:type_name -> google.protobuf.Timestamp
+	29, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
+	29, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
+	29, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
+	30, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
 	25, // 7: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
-	27, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
-	29, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
+	28, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
+	30, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
 	0,  // 10: runink.v1.ListSchedulesResponse.schedules:type_name -> runink.v1.Schedule
 	13, // 11: runink.v1.ListSchedulePartitionsResponse.partitions:type_name -> runink.v1.SchedulePartition
-	28, // 12: runink.v1.Project.applied:type_name -> google.protobuf.Timestamp
-	27, // 13: runink.v1.ProjectPipeline.inputs:type_name -> runink.v1.RunInput
+	29, // 12: runink.v1.Project.applied:type_name -> google.protobuf.Timestamp
+	28, // 13: runink.v1.ProjectPipeline.inputs:type_name -> runink.v1.RunInput
 	18, // 14: runink.v1.ProjectPipeline.writes:type_name -> runink.v1.ProjectTable
 	26, // 15: runink.v1.ProjectTable.columns:type_name -> runink.v1.ProjectTable.ColumnsEntry
-	16, // 16: runink.v1.PlanProjectRequest.settings:type_name -> runink.v1.ProjectSettings
-	17, // 17: runink.v1.PlanProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
-	21, // 18: runink.v1.ProjectPlan.changes:type_name -> runink.v1.ProjectChange
-	22, // 19: runink.v1.ProjectChange.breaks:type_name -> runink.v1.BrokenPipeline
-	16, // 20: runink.v1.ApplyProjectRequest.settings:type_name -> runink.v1.ProjectSettings
-	17, // 21: runink.v1.ApplyProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
-	1,  // 22: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
-	2,  // 23: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
-	3,  // 24: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
-	5,  // 25: runink.v1.ScheduleService.Pause:input_type -> runink.v1.PauseScheduleRequest
-	6,  // 26: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
-	7,  // 27: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
-	9,  // 28: runink.v1.ScheduleService.Backfill:input_type -> runink.v1.BackfillRequest
-	11, // 29: runink.v1.ScheduleService.ListPartitions:input_type -> runink.v1.ListSchedulePartitionsRequest
-	15, // 30: runink.v1.ScheduleService.GetProject:input_type -> runink.v1.GetProjectRequest
-	19, // 31: runink.v1.ScheduleService.PlanProject:input_type -> runink.v1.PlanProjectRequest
-	23, // 32: runink.v1.ScheduleService.ApplyProject:input_type -> runink.v1.ApplyProjectRequest
-	0,  // 33: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
-	0,  // 34: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
-	4,  // 35: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
-	0,  // 36: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
-	0,  // 37: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
-	8,  // 38: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
-	10, // 39: runink.v1.ScheduleService.Backfill:output_type -> runink.v1.BackfillResponse
-	12, // 40: runink.v1.ScheduleService.ListPartitions:output_type -> runink.v1.ListSchedulePartitionsResponse
-	14, // 41: runink.v1.ScheduleService.GetProject:output_type -> runink.v1.Project
-	20, // 42: runink.v1.ScheduleService.PlanProject:output_type -> runink.v1.ProjectPlan
-	14, // 43: runink.v1.ScheduleService.ApplyProject:output_type -> runink.v1.Project
-	33, // [33:44] is the sub-list for method output_type
-	22, // [22:33] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	27, // 16: runink.v1.ProjectTable.pii:type_name -> runink.v1.ProjectTable.PiiEntry
+	16, // 17: runink.v1.PlanProjectRequest.settings:type_name -> runink.v1.ProjectSettings
+	17, // 18: runink.v1.PlanProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
+	21, // 19: runink.v1.ProjectPlan.changes:type_name -> runink.v1.ProjectChange
+	22, // 20: runink.v1.ProjectChange.breaks:type_name -> runink.v1.BrokenPipeline
+	16, // 21: runink.v1.ApplyProjectRequest.settings:type_name -> runink.v1.ProjectSettings
+	17, // 22: runink.v1.ApplyProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
+	1,  // 23: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
+	2,  // 24: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
+	3,  // 25: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
+	5,  // 26: runink.v1.ScheduleService.Pause:input_type -> runink.v1.PauseScheduleRequest
+	6,  // 27: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
+	7,  // 28: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
+	9,  // 29: runink.v1.ScheduleService.Backfill:input_type -> runink.v1.BackfillRequest
+	11, // 30: runink.v1.ScheduleService.ListPartitions:input_type -> runink.v1.ListSchedulePartitionsRequest
+	15, // 31: runink.v1.ScheduleService.GetProject:input_type -> runink.v1.GetProjectRequest
+	19, // 32: runink.v1.ScheduleService.PlanProject:input_type -> runink.v1.PlanProjectRequest
+	23, // 33: runink.v1.ScheduleService.ApplyProject:input_type -> runink.v1.ApplyProjectRequest
+	0,  // 34: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
+	0,  // 35: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
+	4,  // 36: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
+	0,  // 37: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
+	0,  // 38: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
+	8,  // 39: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
+	10, // 40: runink.v1.ScheduleService.Backfill:output_type -> runink.v1.BackfillResponse
+	12, // 41: runink.v1.ScheduleService.ListPartitions:output_type -> runink.v1.ListSchedulePartitionsResponse
+	14, // 42: runink.v1.ScheduleService.GetProject:output_type -> runink.v1.Project
+	20, // 43: runink.v1.ScheduleService.PlanProject:output_type -> runink.v1.ProjectPlan
+	14, // 44: runink.v1.ScheduleService.ApplyProject:output_type -> runink.v1.Project
+	34, // [34:45] is the sub-list for method output_type
+	23, // [23:34] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_schedule_proto_init() }
@@ -2057,7 +2089,7 @@ func file_runink_v1_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_schedule_proto_rawDesc), len(file_runink_v1_schedule_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

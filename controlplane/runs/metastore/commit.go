@@ -28,6 +28,8 @@ type Write struct {
 	Schema  table.Schema `json:"schema"`
 	// Rewrites is the result of table.Rewrites.
 	Rewrites bool `json:"rewrites,omitempty"`
+	// Origins holds the columns of the tables that the run reads.
+	Origins Origins `json:"origins,omitempty"`
 	// Layout and Partition, which has no contents, are set if the sink overwrites a partition.
 	Layout    *table.Layout `json:"layout,omitempty"`
 	Partition *Partition    `json:"partition,omitempty"`
@@ -49,8 +51,13 @@ func (w *Write) Check(r barn.Reader, herd string) (warnings []string, err error)
 	if w.Appends && t.Size.Files >= MaxFiles*9/10 {
 		warnings = append(warnings, fmt.Sprintf("table %s has %d of at most %d files; %s", t.Table, t.Size.Files, MaxFiles, compactionHint(t.Name)))
 	}
-	_, err = w.appendedSchema(&t)
-	return warnings, err
+	if _, err = w.appendedSchema(&t); err != nil {
+		return nil, err
+	}
+	for _, column := range t.Schema.Omitted(w.Schema) {
+		warnings = append(warnings, fmt.Sprintf("the rows have no column %q, so it is null in this partition of table %s", column, t.Table))
+	}
+	return warnings, nil
 }
 
 func (w *Write) appendedSchema(t *Table) (table.Schema, error) {
@@ -68,10 +75,28 @@ func (w *Write) appendedSchema(t *Table) (table.Schema, error) {
 // Errors: Invalid if the table refuses the write.
 func (w *Write) Commit(tx *barn.Tx, m barn.Meta, run *model.Spec, parts []model.Part) error {
 	name := Name{run.Herd, w.Table}
-	t, exists, err := Find(tx, name)
+	before, _, err := Find(tx, name)
 	if err != nil {
 		return err
 	}
+	origins, inherited, err := w.Origins.resolve(tx, run.Herd)
+	if err != nil {
+		return err
+	}
+	marked := *w
+	marked.Schema = w.Schema.WithMarks(inherited) // An input may have gained a mark since the leader has built w.
+	if err := marked.commitRows(tx, m, before, run, parts); err != nil {
+		return err
+	}
+	if err := name.recordOrigins(tx, origins, !w.Appends && w.Layout == nil); err != nil {
+		return err
+	}
+	return name.spreadMarks(tx, before.Schema, marked.Schema.Marks())
+}
+
+// commitRows gets a zero t if the table is new.
+func (w *Write) commitRows(tx *barn.Tx, m barn.Meta, t Table, run *model.Spec, parts []model.Part) (err error) {
+	name, exists := Name{run.Herd, w.Table}, t.Latest > 0
 	if err := t.Layout.CheckWriter(t.Table, w.Layout); exists && err != nil {
 		return err
 	}
@@ -149,11 +174,15 @@ func Restore(tx *barn.Tx, m barn.Meta, n Name, number int) (Table, error) {
 		err := t.restorePartitions(tx, m, number)
 		return t, err
 	}
+	inherited, err := n.restoreOrigins(tx)
+	if err != nil {
+		return t, err
+	}
 	content, err := ContentOf(tx, n, number)
 	if err != nil {
 		return t, err
 	}
-	t.Schema, t.Size = content.Schema.WithMarks(t.Schema.Marks()), content.Size
+	t.Schema, t.Size = content.Schema.WithMarks(t.Schema.Marks()).WithMarks(inherited), content.Size
 	err = t.advance(tx, m, Version{Operation: OpRestore, By: m.Principal, Parent: number, Restored: number, Schema: &t.Schema})
 	return t, err
 }

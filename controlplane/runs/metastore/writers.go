@@ -34,6 +34,11 @@ func Writers(r barn.Reader, run *model.Spec, read model.TableRead) (runs []strin
 	return runs[:min(len(runs), maxWriters)], err
 }
 
+// Writers is like the function, for all of the latest version.
+func (t *Table) Writers(r barn.Reader) ([]string, error) {
+	return Writers(r, &model.Spec{Herd: t.Herd}, model.TableRead{Table: t.Table, Version: t.Latest})
+}
+
 // writersOfVersion follows the operations, because a compaction removes the parent of a version.
 func (t *Table) writersOfVersion(r barn.Reader, number int) (runs []string, _ error) {
 	for len(runs) < maxWriters {

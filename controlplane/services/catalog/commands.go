@@ -188,6 +188,7 @@ func clearHerd(tx *barn.Tx, _ barn.Meta, herd string) error {
 	checks.DeleteAll(tx, datasets)
 	pipelines.DeleteAll(tx, herd+"/")
 	terms.DeleteAll(tx, herd+"/")
+	markedHerds.Delete(tx, herd)
 	return nil
 }
 

@@ -9,6 +9,7 @@
 //	/catalog/pipeline/<herd>/<pipeline>             the datasets of a pipeline's last run
 //	/catalog/term/<herd>/<name>                     a glossary term
 //	/catalog/learned                                the log index up to which lineage has been ingested
+//	/catalog/marked/<herd>                          a run has added marks that have yet to reach the copies
 //
 // The Raft entry that commits a run does not update the catalog. Instead, the leader ingests the lineage records
 // afterwards, in batches, so runs recorded by an earlier release are picked up in the same way as new runs. A read

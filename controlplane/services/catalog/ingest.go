@@ -29,6 +29,10 @@ type ingestBatch struct {
 	Uses      []datasetUse        `json:"uses,omitempty"`
 	Pipelines map[string]pipeline `json:"pipelines,omitempty"` // by pipelineKey
 	Index     uint64              `json:"index,omitempty"`     // log index of the last record; 0 if another part of the batch follows
+	// Marked lists the herds in which a use gives a known dataset a new mark, and Spread is a herd whose copies have got theirs.
+	// Both require feature.ManagedTables.
+	Marked []string `json:"marked,omitempty"`
+	Spread string   `json:"spread,omitempty"`
 }
 
 // datasetUse records that a pipeline run read or wrote a dataset.
@@ -58,6 +62,14 @@ func applyIngest(tx *barn.Tx, _ barn.Meta, b ingestBatch) (none, error) {
 		if err := pipelines.Put(tx, key, b.Pipelines[key]); err != nil {
 			return none{}, err
 		}
+	}
+	for _, herd := range b.Marked {
+		if err := markedHerds.Put(tx, herd, herd); err != nil {
+			return none{}, err
+		}
+	}
+	if b.Spread != "" {
+		markedHerds.Delete(tx, b.Spread)
 	}
 	if b.Index == 0 {
 		return none{}, nil
@@ -115,6 +127,9 @@ func (s *Server) ingestNext(ctx context.Context) (more bool, err error) {
 		}
 	}
 	b.Uses = dedupeUses(b.Uses)
+	if b.Marked, err = herdsWithNewMarks(v, b.Uses); err != nil {
+		return false, err
+	}
 	return len(batch) >= maxIngestRuns, s.propose(ctx, b)
 }
 
@@ -245,13 +260,14 @@ func (s *Server) propose(ctx context.Context, b ingestBatch) error {
 		return err
 	case len(b.Uses) > 1 || len(b.Uses) == 1 && len(b.Pipelines) > 0:
 		first.Uses, second.Uses = b.Uses[:half], b.Uses[half:]
+		first.Marked = b.Marked
 	case len(b.Pipelines) > 1:
 		key := sortedKeys(b.Pipelines)[0]
 		first.Pipelines = map[string]pipeline{key: b.Pipelines[key]}
 		delete(second.Pipelines, key)
 	default:
 		s.host.Log.Warn("dataset or pipeline omitted from the catalog: record is too large", "bytes", len(payload), "limit", maxIngestBytes)
-		return s.propose(ctx, ingestBatch{Index: b.Index})
+		return s.propose(ctx, ingestBatch{Index: b.Index, Spread: b.Spread})
 	}
 	if err := s.propose(ctx, first); err != nil {
 		return err

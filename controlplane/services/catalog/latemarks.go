@@ -2,12 +2,14 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs/metastore"
-	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // markCopies passes new marks on to the datasets that the last runs of a herd's pipelines have already written, and to its tables.
@@ -44,10 +46,47 @@ func (s *Server) markCopies(ctx context.Context, herd string) error {
 			}
 		}
 	}
-	if len(copies) == 0 {
-		return nil
+	b := ingestBatch{Uses: copies}
+	if b.Spread, _, err = markedHerds.Get(v, herd); err != nil || len(copies) == 0 && b.Spread == "" {
+		return errs.Wrap(op, err)
 	}
-	return errs.Wrap(op, s.propose(ctx, ingestBatch{Uses: copies}))
+	return errs.Wrap(op, s.propose(ctx, b))
+}
+
+// herdsWithNewMarks returns the herds in which a use marks a column of a dataset that other runs may have copied.
+func herdsWithNewMarks(v barn.View, uses []datasetUse) (herds []string, _ error) {
+	for i := range uses {
+		u := &uses[i]
+		marks := addMarks(nil, u.Fields)
+		if len(marks) == 0 || u.Masked || slices.Contains(herds, u.Herd) || !v.Has(feature.ManagedTables) {
+			continue
+		}
+		e, exists, err := entries.Get(v, governance.DatasetKey(governance.DatasetID(u.Herd, u.URI)))
+		if err != nil {
+			return nil, err
+		}
+		known, err := e.reportedColumns(v)
+		if err != nil {
+			return nil, err
+		}
+		if exists && e.acceptsReport(&u.Report) && len(addMarks(slices.Clip(known), marks)) > len(known) {
+			herds = append(herds, u.Herd)
+		}
+	}
+	return herds, nil
+}
+
+// spreadNewMarks calls markCopies for the herds that herdsWithNewMarks has found, also on an earlier leader.
+func (s *Server) spreadNewMarks(ctx context.Context) error {
+	v, err := s.host.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return err
+	}
+	herds, err := markedHerds.List(v, "")
+	for _, herd := range herds {
+		err = errors.Join(err, s.markCopies(ctx, herd))
+	}
+	return err
 }
 
 // writersOfTables returns runs whose rows the tables of a herd hold. They need not be the last of their pipelines, because all
@@ -58,7 +97,7 @@ func writersOfTables(r barn.Reader, herd string) (runs []string, _ error) {
 		return nil, err
 	}
 	for _, t := range all {
-		writers, err := metastore.Writers(r, &model.Spec{Herd: herd}, model.TableRead{Table: t.Table, Version: t.Latest})
+		writers, err := t.Writers(r)
 		if err != nil {
 			return nil, err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/plan"
@@ -164,7 +165,35 @@ func personalColumns(r barn.Reader, herd, uri string, source dataset.Port, pendi
 		}
 		add(e.taggedColumns(), written)
 	}
-	return columns, nil
+	inherited, err := inheritedColumns(r, herd, uri)
+	add(inherited, nil)
+	return columns, err
+}
+
+// inheritedColumns returns the columns of a managed table that derive from a column that a user has marked in the entry of
+// another. They are not stored, so that they go when the user removes the mark.
+func inheritedColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
+	name, isTable := strings.CutPrefix(uri, plan.TableScheme)
+	if !isTable {
+		return nil, nil
+	}
+	origins, err := metastore.OriginsOf(r, metastore.Name{Herd: herd, Table: name})
+	if err != nil {
+		return nil, err
+	}
+	inherited, err := origins.Marks(func(table string) ([]plan.Field, error) {
+		e, _, err := entries.Get(r, governance.DatasetKey(governance.DatasetID(herd, plan.TableScheme+table)))
+		if err != nil || !e.Curated {
+			return nil, err
+		}
+		reported, err := e.reportedColumns(r)
+		return append(reported, e.taggedColumns()...), err
+	})
+	if err != nil || len(inherited) == 0 {
+		return nil, err
+	}
+	t, _, err := metastore.Find(r, metastore.Name{Herd: herd, Table: name})
+	return slices.DeleteFunc(t.Schema.WithMarks(inherited).Marks(), func(f plan.Field) bool { return markOf(inherited, f.Name) == nil }), err
 }
 
 // wroteMarks is much cheaper than comparing URIs, which each run of a batch would do for all earlier ones.

@@ -100,7 +100,10 @@ func (s *Server) ingestAll(ctx context.Context) (err error) {
 			more, err = s.ingestNext(ctx)
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.spreadNewMarks(ctx)
 }
 
 // FreshView returns a view in which the catalog includes all runs that have succeeded so far. The most recent runs may

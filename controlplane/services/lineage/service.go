@@ -3,6 +3,7 @@ package lineage
 
 import (
 	"context"
+	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/openlineage"
 	"github.com/runink/runink/internal/errs"
@@ -49,7 +51,12 @@ func (s *server) Lineage(ctx context.Context, req *v1.LineageRequest) (*v1.Linea
 	if err != nil {
 		return nil, err
 	}
+	writers, err := writersOfTable(v, req.GetDataset())
+	if err != nil {
+		return nil, err
+	}
 	return governance.Walk(v, governance.Query{
+		Writers: writers,
 		Run: req.GetRun(), Dataset: req.GetDataset(), Up: req.Direction != "down", Down: req.Direction != "up",
 		Depth: int(req.Depth), Visible: service.CallerOf(ctx).InHerd,
 		Column: req.GetColumn(), ListColumns: req.GetListColumns(),
@@ -58,6 +65,16 @@ func (s *server) Lineage(ctx context.Context, req *v1.LineageRequest) (*v1.Linea
 			return a.Plan, err
 		},
 	})
+}
+
+// writersOfTable returns nil unless the dataset is a managed table.
+func writersOfTable(r barn.Reader, dataset string) ([]string, error) {
+	herd, name, _ := strings.Cut(dataset, "/"+plan.TableScheme)
+	t, exists, err := metastore.Find(r, metastore.Name{Herd: herd, Table: name})
+	if err != nil || !exists {
+		return nil, err
+	}
+	return t.Writers(r)
 }
 
 func (s *server) ListDatasets(ctx context.Context, req *v1.ListDatasetsRequest) (*v1.ListDatasetsResponse, error) {

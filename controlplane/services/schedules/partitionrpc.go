@@ -159,10 +159,13 @@ func (g *triggerGraph) describe(s *Schedule, p *partitionRecord) (state, reason 
 	switch state = p.state(); {
 	case state == partitionSucceeded:
 		lacking, _, err := g.outputsOf(s, p)
-		if lacking != "" {
-			return "missing", "table " + lacking + " has been dropped or restored; a backfill writes the partition again", err
+		if lacking == "" {
+			return state, "", err
 		}
-		return state, "", err
+		if p.Bundle != s.Bundle { // That version may not have had the table.
+			return "missing", "table " + lacking + " lacks the partition, which has run with an earlier version of the pipeline; a backfill writes it", err
+		}
+		return "missing", "table " + lacking + " has been dropped or restored; a backfill writes the partition again", err
 	case state != partitionPending:
 		return state, p.Failure, nil
 	case s.state() != active:

@@ -75,7 +75,7 @@ func (m *Manager) runPartition(ctx context.Context, v barn.View, g *triggerGraph
 	case err != nil:
 		return "", err
 	default:
-		if err := m.describeRun(ctx, r.Id, start); err != nil {
+		if err := m.describeRun(ctx, s, r.Id, start); err != nil {
 			return "", err
 		}
 	}
@@ -83,7 +83,7 @@ func (m *Manager) runPartition(ctx context.Context, v barn.View, g *triggerGraph
 }
 
 // describeRun takes the facts of a run from its record, because an earlier leader may have submitted it.
-func (m *Manager) describeRun(ctx context.Context, id string, start *partitionStart) error {
+func (m *Manager) describeRun(ctx context.Context, s *Schedule, id string, start *partitionStart) error {
 	v, err := m.view(ctx)
 	if err != nil {
 		return err
@@ -94,6 +94,11 @@ func (m *Manager) describeRun(ctx context.Context, id string, start *partitionSt
 		return nil
 	}
 	spec, err := barn.Decode[model.Spec](model.SpecPrefix+id, value)
-	start.Seen, start.Bundle = value.Created, spec.BundleDigest
+	if isAdopted := value.Created <= start.Seen; isAdopted {
+		start.Bundle = spec.BundleDigest
+	} else {
+		start.Bundle = s.Bundle // The run may have a copy with the catalog's marks.
+	}
+	start.Seen = value.Created
 	return err
 }

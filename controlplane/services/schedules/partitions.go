@@ -107,17 +107,18 @@ func (d *Definition) deletePartitions(tx *barn.Tx, matches func(name string) boo
 }
 
 // checkPartitioning refuses to replace a schedule with one whose partitions are other intervals.
-func (d *Definition) checkPartitioning(old *Definition) error {
-	if old.Partitioned == nil || d.Partitioned != nil && d.Partitioned.String() == old.Partitioned.String() {
+// next is as from plan.Partitioning.String.
+func (d *Definition) checkPartitioning(next string) *errs.Error {
+	if d.Partitioned == nil || d.Partitioned.String() == next {
 		return nil
 	}
-	return errs.E(errs.Conflict, opPut, "schedule %s is partitioned %s, which cannot change", d.Name, old.Partitioned).
+	return errs.E(errs.Conflict, opPut, "schedule %s is partitioned %s, which cannot change", d.Name, d.Partitioned).
 		WithHint("first run `runink schedule remove %s`, which forgets what partitions have run", d.Name)
 }
 
 // adoptPartitions prepares a schedule that replaces another to continue with its partitions.
 func (s *Schedule) adoptPartitions(tx *barn.Tx, old *Definition) error {
-	if err := s.checkPartitioning(old); err != nil {
+	if err := old.checkPartitioning(s.Partitioned.String()); err != nil {
 		return err
 	}
 	switch {

@@ -144,6 +144,9 @@ func (c *comparison) changeOf(x *apiv1.ProjectPipeline) (*apiv1.ProjectChange, e
 		if old.Project != "" && old.Project != c.project.Name {
 			change.Conflict = fmt.Sprintf("project %s has a pipeline with this name; change the @name, or first remove it there", old.Project)
 		}
+		if err := old.checkPartitioning(x.Partitioning); err != nil {
+			change.Conflict = fmt.Sprintf("%v; %s", err.Err, err.Hint)
+		}
 		change.Details = append(change.Details, c.abandonedTables(old)...)
 	}
 	for _, t := range x.Writes {
@@ -217,10 +220,14 @@ func (c *comparison) isRecompiled(d deployed) bool {
 
 // addTableChange compares a table with what its deployed writer writes, or else with the table itself.
 func (c *comparison) addTableChange(change *apiv1.ProjectChange, t *apiv1.ProjectTable) error {
-	var before map[string]string
-	isOwn := false
+	existing, exists, err := metastore.Find(c.r, metastore.Name{Herd: c.project.Herd, Table: t.Name})
+	if err != nil {
+		return err
+	}
+	stored := table.Describe(existing.Schema, existing.Layout)
+	before, isOwn := stored, false
 	for _, writer := range c.writers[t.Name] {
-		before = columnsWritten(writer.plan, t.Name)
+		before = table.DescribeSink(writer.plan, sinkOf(writer.plan, t.Name))
 		switch {
 		case writer.Name == change.Pipeline:
 			isOwn = true
@@ -231,15 +238,27 @@ func (c *comparison) addTableChange(change *apiv1.ProjectChange, t *apiv1.Projec
 	if !isOwn {
 		change.Details = append(change.Details, "writes "+t.Name)
 	}
-	if before == nil {
-		existing, _, err := metastore.Find(c.r, metastore.Name{Herd: c.project.Herd, Table: t.Name})
-		if err != nil || existing.Latest == 0 {
-			return err
-		}
-		before = existing.Schema.TypesByName()
+	if exists && stored.Layout != t.Layout {
+		change.Conflict = fmt.Sprintf("table %s is %s, but would be %s; write another table, or drop this one first", t.Name, stored.Layout, t.Layout)
 	}
-	c.addColumnChanges(change, t, before)
+	if len(before.Types) > 0 {
+		c.addColumnChanges(change, t, before.Types)
+		addMarkChanges(change, t, before.Marks, len(c.writers[t.Name]) > 0)
+	}
 	return nil
+}
+
+// addMarkChanges finds a removed mark only if it has compared two plans. A table also has the marks that its runs get from the catalog.
+func addMarkChanges(change *apiv1.ProjectChange, t *apiv1.ProjectTable, before map[string]string, isFromPlan bool) {
+	for _, name := range slices.Sorted(maps.Keys(t.Columns)) {
+		switch had, has := before[name], t.Pii[name]; {
+		case has != "" && has != had:
+			change.Details = append(change.Details, fmt.Sprintf("marks column %s.%s as PII (%s)", t.Name, name, has))
+		case has == "" && had != "" && isFromPlan:
+			change.Breaking = true // Viewers may get the values.
+			change.Details = append(change.Details, fmt.Sprintf("no longer marks column %s.%s as PII", t.Name, name))
+		}
+	}
 }
 
 func (c *comparison) addColumnChanges(change *apiv1.ProjectChange, t *apiv1.ProjectTable, before map[string]string) {
@@ -273,8 +292,7 @@ func hasState(p *plan.Plan) bool {
 	})
 }
 
-// columnsWritten returns the types of the columns that a plan writes to a table.
-func columnsWritten(p *plan.Plan, name string) map[string]string {
-	i := slices.IndexFunc(p.Blocks, func(b plan.Block) bool { return b.Kind == plan.KindSink && b.ManagedTable() == name })
-	return table.SchemaOf(p, &p.Blocks[i], nil).TypesByName()
+// sinkOf returns the sink that writes a table.
+func sinkOf(p *plan.Plan, name string) *plan.Block {
+	return &p.Blocks[slices.IndexFunc(p.Blocks, func(b plan.Block) bool { return b.Kind == plan.KindSink && b.ManagedTable() == name })]
 }

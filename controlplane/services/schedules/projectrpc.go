@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/runs/metastore"
+	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
@@ -107,9 +108,9 @@ func (m *Manager) ApplyProject(ctx context.Context, o Owner, req *apiv1.ApplyPro
 }
 
 // readBundles takes what the pipelines write from their bundles, so that a client cannot hide a breaking change.
-func (m *Manager) readBundles(ctx context.Context, v barn.View, req *apiv1.ApplyProjectRequest) (*apiv1.PlanProjectRequest, map[string]*Definition, error) {
+func (m *Manager) readBundles(ctx context.Context, v barn.View, req *apiv1.ApplyProjectRequest) (*apiv1.PlanProjectRequest, map[string]*appliedSchedule, error) {
 	proposal := &apiv1.PlanProjectRequest{Herd: req.Herd, Name: req.Name, Settings: req.Settings}
-	definitions := map[string]*Definition{}
+	definitions := map[string]*appliedSchedule{}
 	for _, x := range req.Pipelines {
 		if err := admission.RequireStored(v, opApply, "pipelines."+x.Name, req.Herd, x.BundleDigest, -1); err != nil {
 			return nil, nil, err
@@ -121,15 +122,21 @@ func (m *Manager) readBundles(ctx context.Context, v barn.View, req *apiv1.Apply
 		if p.Name != x.Name {
 			return nil, nil, errs.E(errs.Invalid, opApply, "the bundle of %s contains pipeline %s", x.Name, p.Name).WithField("pipelines").WithHint("send the name from the bundle's plan")
 		}
-		d, err := m.definitionOf(p, &apiv1.PutScheduleRequest{Herd: req.Herd, BundleDigest: x.BundleDigest, Inputs: x.Inputs})
+		definition, err := m.definitionOf(p, &apiv1.PutScheduleRequest{Herd: req.Herd, BundleDigest: x.BundleDigest, Inputs: x.Inputs})
 		if err != nil {
 			return nil, nil, err
 		}
+		d := &appliedSchedule{Definition: *definition}
 		d.Project = req.Name
 		definitions[x.Name] = d
-		read := &apiv1.ProjectPipeline{Name: x.Name, BundleDigest: x.BundleDigest, Inputs: x.Inputs}
+		read := &apiv1.ProjectPipeline{Name: x.Name, BundleDigest: x.BundleDigest, Inputs: x.Inputs, Partitioning: p.Partitioned.String()}
 		for _, name := range p.ManagedTables(plan.KindSink) {
-			read.Writes = append(read.Writes, &apiv1.ProjectTable{Name: name, Columns: columnsWritten(p, name)})
+			sink := sinkOf(p, name)
+			written := table.DescribeSink(p, sink)
+			read.Writes = append(read.Writes, &apiv1.ProjectTable{Name: name, Columns: written.Types, Pii: written.Marks, Layout: written.Layout})
+			if marks := table.SchemaOf(p, sink, p.MaskedColumns(sink, false)).Marks(); len(marks) > 0 {
+				d.Marks = append(d.Marks, tableMarks{name, marks})
+			}
 		}
 		proposal.Pipelines = append(proposal.Pipelines, read)
 	}
@@ -172,7 +179,7 @@ func listProblems(all []string) string {
 	return fmt.Sprintf("%d pipelines are refused:\n  %s", len(all), strings.Join(abridge(all), "\n  "))
 }
 
-func (c *comparison) payload(changes []*apiv1.ProjectChange, definitions map[string]*Definition, o Owner, commit string) applyPayload {
+func (c *comparison) payload(changes []*apiv1.ProjectChange, definitions map[string]*appliedSchedule, o Owner, commit string) applyPayload {
 	p := applyPayload{Project: c.project, Owner: o}
 	p.Project.Commit = commit
 	p.Project.Account, p.Project.Paused = c.settings.GetAccount(), c.settings.GetPaused()
@@ -180,7 +187,9 @@ func (c *comparison) payload(changes []*apiv1.ProjectChange, definitions map[str
 		if change.Action == actionRemove {
 			p.Remove = append(p.Remove, change.Pipeline)
 		} else {
-			p.Put = append(p.Put, appliedSchedule{*definitions[change.Pipeline], c.isPaused(change.Pipeline)})
+			a := *definitions[change.Pipeline]
+			a.Paused = c.isPaused(change.Pipeline)
+			p.Put = append(p.Put, a)
 		}
 	}
 	return p
@@ -211,14 +220,9 @@ func (m *Manager) checkApplied(ctx context.Context, c *comparison, p *applyPaylo
 }
 
 func (m *Manager) checkOneApplied(ctx context.Context, c *comparison, o Owner, d *Definition, written []string) (warnings []string, _ error) {
-	if old, exists := c.deployed[d.Name]; exists {
-		if err := d.checkPartitioning(&old.Definition); err != nil {
+	if old, exists := c.deployed[d.Name]; exists && old.Project == "" {
+		if _, err := m.checkReplacement(ctx, &old.Definition, d); err != nil {
 			return nil, err
-		}
-		if old.Project == "" {
-			if _, err := m.checkReplacement(ctx, &old.Definition, d); err != nil {
-				return nil, err
-			}
 		}
 	}
 	if d.isManual() {

@@ -6,7 +6,9 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // A project is the schedules that have its name in Definition.Project, and a record of its last apply. A pipeline without times,
@@ -62,6 +64,13 @@ type applyPayload struct {
 type appliedSchedule struct {
 	Definition
 	Paused bool `json:"paused,omitempty"`
+	// Marks apply to the rows that the pipeline's tables already have, because its next run may be far off.
+	Marks []tableMarks `json:"marks,omitempty"`
+}
+
+type tableMarks struct {
+	Table   string       `json:"table"`
+	Columns []plan.Field `json:"columns"`
 }
 
 // apply looks for cycles only in the final state, because two pipelines may have swapped their order.
@@ -90,6 +99,11 @@ func (h Hooks) apply(tx *barn.Tx, m barn.Meta, p applyPayload) (projectRecord, e
 			return next, err
 		}
 		added = append(added, s)
+		for _, marks := range a.Marks {
+			if err := metastore.AddMarks(tx, metastore.Name{Herd: s.Herd, Table: marks.Table}, marks.Columns); err != nil {
+				return next, err
+			}
+		}
 	}
 	if err := checkAcyclic(tx, next.Herd, added...); err != nil {
 		return next, err

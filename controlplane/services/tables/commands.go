@@ -9,7 +9,9 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/metastore"
+	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/plan"
 )
 
 const (
@@ -38,7 +40,13 @@ func register(reg *barn.Registry) {
 	since := barn.Since(feature.ManagedTables.Version())
 	reg.Handle(cmdRestore, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, p restoration) (metastore.Table, error) {
 		tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table, "version": strconv.Itoa(p.Version)})
-		return metastore.Restore(tx, m, p.Name, p.Version)
+		t, err := metastore.Restore(tx, m, p.Name, p.Version)
+		if err != nil {
+			return t, err
+		}
+		return t, catalog.Observe(tx, catalog.Report{
+			Herd: t.Herd, URI: plan.TableScheme + t.Table, Time: m.Time, Reporter: "restore by " + m.Principal, Written: true, Fields: t.Schema.Fields,
+		})
 	}), since)
 	reg.Handle(cmdDrop, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p metastore.Name) (struct{}, error) {
 		tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table})

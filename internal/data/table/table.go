@@ -4,6 +4,7 @@ package table
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/runink/runink/internal/data/logicaltype"
@@ -13,7 +14,8 @@ import (
 
 // Schema describes the Parquet files of a version.
 type Schema struct {
-	// Fields are all nullable, because a reader's bundle must also read the versions that follow.
+	// Fields are all nullable, because a reader's bundle must also read the versions that follow. An Optional one was added
+	// to a partitioned table, so some files lack it.
 	Fields []plan.Field `json:"fields"`
 	// Types is the plan.TableOptions.Types of the files.
 	Types map[string]string `json:"types,omitempty"`
@@ -101,9 +103,43 @@ func (s Schema) Append(table string, added Schema) (Schema, error) {
 	return s.extend("append to table "+table, added, "; to change the table's columns, write all of its rows with mode=replace")
 }
 
-// Overwrite is like Append, for the rows of a partition.
+// Overwrite is like Append, for the rows of a partition. Their new columns are added to the table. They need not have a column
+// that was added, so that the earlier pipeline can finish its runs, or be deployed again.
 func (s Schema) Overwrite(table string, added Schema) (Schema, error) {
-	return s.extend("write a partition of table "+table, added, "; to change the columns, write another table and backfill it")
+	op := "write a partition of table " + table
+	wider := Schema{Fields: slices.Clone(s.Fields), Types: maps.Clone(s.Types)}
+	for _, f := range added.Fields {
+		if plan.FieldIndex(s.Fields, f.Name) >= 0 {
+			continue
+		}
+		if i := s.indexOf(f.Name); i >= 0 { // A reader of the earlier files would take one for the other.
+			return s, errs.E(errs.Invalid, op, "the new column %q is named like column %q of the table", f.Name, s.Fields[i].Name).WithHint("rename it before the sink")
+		}
+		f.Optional = true
+		wider.Fields = append(wider.Fields, f)
+		if shape, ok := added.Types[f.Name]; ok {
+			if wider.Types == nil {
+				wider.Types = map[string]string{}
+			}
+			wider.Types[f.Name] = shape
+		}
+	}
+	return wider.extend(op, added, "; to remove a column or change its type, write another table and backfill it")
+}
+
+// indexOf returns the index of the column that a source would read under a name, or -1.
+func (s Schema) indexOf(name string) int {
+	return slices.IndexFunc(s.Fields, func(f plan.Field) bool { return plan.NormalizeName(f.Name) == plan.NormalizeName(name) })
+}
+
+// Omitted returns the columns that some rows do not have.
+func (s Schema) Omitted(rows Schema) (names []string) {
+	for _, f := range s.Fields {
+		if plan.FieldIndex(rows.Fields, f.Name) < 0 {
+			names = append(names, f.Name)
+		}
+	}
+	return names
 }
 
 func (s Schema) extend(op string, added Schema, alternative string) (Schema, error) {
@@ -117,7 +153,9 @@ func (s Schema) extend(op string, added Schema, alternative string) (Schema, err
 	}
 	for _, f := range s.Fields {
 		i := plan.FieldIndex(added.Fields, f.Name)
-		if i < 0 {
+		if i < 0 && f.Optional {
+			continue
+		} else if i < 0 {
 			return s, refuse("the rows have no column %q", f.Name).WithHint("add the column before the sink%s", alternative)
 		}
 		has, gets := s.TypeOf(&f), added.TypeOf(&added.Fields[i])
