@@ -92,10 +92,12 @@ var parsedOnly = map[string]string{
 	"runink apply . --target prod":                              "as above",
 	"runink apply . --target prod --expect 12 --allow-breaking": "as above",
 
-	"runink table get orders":                 "no run writes a table without an agent; see TestTablesBetweenPipelines",
-	"runink table history orders":             "as above",
-	"runink table restore orders --version 1": "as above",
-	"runink table drop orders":                "as above",
+	"runink table get orders":                                 "no run writes a table without an agent; see TestTablesBetweenPipelines",
+	"runink table history orders":                             "as above",
+	"runink table restore orders --version 1":                 "as above",
+	"runink table put shop.large --view large.sql --herd dev": "as above",
+	"runink table put raw.events --uri iceberg://s3://lake/events --secret lake/keys --herd dev": "as above",
+	"runink table drop orders": "as above",
 
 	"runink ui":                         "runs until interrupted; see TestPagesOfOperatorsInABrowser",
 	"runink ui --listen 127.0.0.1:8080": "as above",

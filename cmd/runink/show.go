@@ -46,6 +46,7 @@ The argument can also be:
   - "-" for standard input
   - a directory, or a quoted pattern such as "sales/**/*.csv", to read all matching files
   - RUN/SINK for the output of a cluster run, as in "runink artifact get"
+  - table://NAME for a local table or, with --herd, for one in the cluster
   - a URI such as s3://shop/may.csv, which its connector reads; pass @source keys with --key`,
 		Example: `  runink show sales.csv
   runink show -n 3 flights.jsonl
@@ -59,6 +60,11 @@ The argument can also be:
 			if isRunOutput(args[0]) {
 				inspect = inspectRunOutput
 			}
+			if strings.HasPrefix(args[0], plan.TableScheme) {
+				inspect = inspectTable
+			} else if c.Flags().Changed("herd") {
+				return badUsage(c, "--herd requires a table://")
+			}
 			t, err := inspect(c, args[0], rows)
 			if err != nil {
 				return err
@@ -71,6 +77,7 @@ The argument can also be:
 		},
 	}
 	c.Flags().IntVarP(&rows, "rows", "n", rows, "number of rows to show")
+	c.Flags().String("herd", "", "herd of the table, if it is not a local one")
 	addReadingFlags(c)
 	addOutputFlag(c)
 	addClientFlags(c)
@@ -100,9 +107,9 @@ func inferFile(c *cobra.Command, file string, rows int) (*infer.Table, error) {
 		}
 		return t, t.Complete(nil, nil, readOptions)
 	}
-	if name, isTable := strings.CutPrefix(file, plan.TableScheme); isTable {
+	if strings.HasPrefix(file, plan.TableScheme) {
 		return nil, errs.E(errs.Unimplemented, c.CommandPath(), "this command does not read tables").
-			WithHint(`use runink table get %[1]s for the columns, or runink sql "FROM %[1]s" for the rows`, name)
+			WithHint("a source takes its columns from the table; to see them, use runink show %s", file)
 	}
 	if plan.Scheme(file) != "" {
 		return inspectURI(c, file, readOptions, rows)

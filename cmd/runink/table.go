@@ -18,13 +18,13 @@ import (
 
 func newTableCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use: "table", Short: "List, restore and drop the tables that pipelines write",
+		Use: "table", Short: "List, restore and drop tables, and define views",
 		Long: `A pipeline writes a table with @sink("table://NAME"). Other pipelines read it with @source("table://NAME"),
 and SQL reads it by name. Each write creates a version.`,
 		Example: "  runink table list",
 	}
 	addClientFlags(c)
-	c.AddCommand(newTableListCmd(), newTableGetCmd(), newTableHistoryCmd(), newTableRestoreCmd(), newTableDropCmd())
+	c.AddCommand(newTableListCmd(), newTableGetCmd(), newTableHistoryCmd(), newTableRestoreCmd(), newTablePutCmd(), newTableDropCmd())
 	return c
 }
 
@@ -49,7 +49,11 @@ func newTableListCmd() *cobra.Command {
 func printTables(w io.Writer, tables ...*v1.ManagedTable) {
 	row(w, "TABLE", "HERD", "VERSION", "ROWS", "SIZE", "FILES", "UPDATED")
 	for _, t := range tables {
-		row(w, t.Name, t.Herd, t.Version, t.Rows, units.HumanSize(t.Bytes), t.Files, formatTime(t.Updated))
+		if d := definitionOf(t); d != nil {
+			row(w, t.Name, t.Herd, t.Version, "", d.Kind(), "", formatTime(t.Updated))
+		} else {
+			row(w, t.Name, t.Herd, t.Version, t.Rows, units.HumanSize(t.Bytes), t.Files, formatTime(t.Updated))
+		}
 	}
 }
 
@@ -71,6 +75,7 @@ func newTableGetCmd() *cobra.Command {
 			for _, column := range t.Columns {
 				row(w, column.Name, column.Type, column.Pii)
 			}
+			printDefinition(w, t.Definition)
 		})
 	})
 	c.Flags().Int32Var(&version, "version", 0, "version to show (default: the latest)")
@@ -137,9 +142,9 @@ func newTableActionCmd(verb, short string, action func(c *cobra.Command, cl v1.T
 		Use: verb + " TABLE", Short: short, Args: exactArgs(1, "one TABLE"),
 		Example: "  runink table " + verb + " orders",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			name, err := plan.ParseTableName(strings.TrimPrefix(args[0], plan.TableScheme))
+			name, err := parseTableArg(c, args[0])
 			if err != nil {
-				return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("TABLE").WithHint(plan.TableNameHint)
+				return err
 			}
 			cl := v1.NewTableServiceClient(api)
 			if herd == "" {
@@ -152,6 +157,14 @@ func newTableActionCmd(verb, short string, action func(c *cobra.Command, cl v1.T
 	}
 	c.Flags().StringVar(&herd, "herd", "", "herd of the table, if several herds have one with this name")
 	return c
+}
+
+func parseTableArg(c *cobra.Command, arg string) (string, error) {
+	name, err := plan.ParseTableName(strings.TrimPrefix(arg, plan.TableScheme))
+	if err != nil {
+		return "", errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("TABLE").WithHint(plan.TableNameHint)
+	}
+	return name, nil
 }
 
 // herdOfTable returns the only herd that has a table with this name.

@@ -72,7 +72,7 @@ func (t clusterTables) Find(ctx context.Context, herd, name string, version int)
 		} else if err != nil {
 			return err
 		}
-		info.Rows = found.Rows
+		info.Rows, info.Definition = found.Rows, definitionOf(found)
 		return json.Unmarshal(found.Schema, &info.Schema)
 	})
 	return info, err

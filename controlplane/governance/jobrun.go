@@ -53,7 +53,7 @@ type JobColumn struct {
 // StoreJobRun merges one event into the stored run. The result does not depend on the order in which a run's events
 // arrive.
 func StoreJobRun(tx *barn.Tx, event JobRun) error {
-	key := JobRunPrefix + Hash(event.Herd, event.Job, event.ID)
+	key := event.key()
 	run, ok, err := barn.Get[JobRun](tx, key)
 	if err != nil {
 		return err
@@ -81,6 +81,14 @@ func StoreJobRun(tx *barn.Tx, event JobRun) error {
 		}
 	}
 	return nil
+}
+
+func (r *JobRun) key() string { return JobRunPrefix + Hash(r.Herd, r.Job, r.ID) }
+
+// Stored returns what the events so far have said about the run of an event. It is zero if there were none.
+func (r *JobRun) Stored(from barn.Reader) (JobRun, error) {
+	run, _, err := barn.Get[JobRun](from, r.key())
+	return run, err
 }
 
 func (r *JobRun) merge(e *JobRun) {

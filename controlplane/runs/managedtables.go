@@ -41,7 +41,7 @@ func tableWrites(spec *model.Spec, built, marked *plan.Plan) (writes []metastore
 // checkTables rejects a submission that its tables would refuse now. A run with dependencies is not checked, because they may
 // create or change the tables.
 func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptions) (warnings []string, _ error) {
-	if err := checkMaskedRewrites(spec, p); err != nil || len(spec.Dependencies) > 0 {
+	if err := cmp.Or(checkMaskedRewrites(spec, p), metastore.CheckDefinitions(r, spec.Herd, p.Definitions)); err != nil || len(spec.Dependencies) > 0 {
 		return nil, err
 	}
 	if _, _, err := metastore.Resolve(r, spec); err != nil && !(opts.mayLackTables && errors.Is(err, errs.NotFound)) {

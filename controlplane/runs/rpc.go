@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/data/annotation"
+	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/feature"
@@ -98,6 +99,9 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	warnings, changeErr := lifecycle.AdmitChange(v, spec)
 	tableWarnings, tableErr := checkTables(v, spec, effective, opts)
 	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), markErr, stateErr, changeErr, tableErr, lifecycle.CheckResume(v, spec)); err != nil {
+		return nil, err
+	}
+	if spec.ExternalWrites, err = metastore.ExternalTables(v, spec.Herd, dataset.Published(p.built, spec.Params)); err != nil {
 		return nil, err
 	}
 	warnings = slices.Concat(markWarnings, stateWarnings, tableWarnings, warnings, m.abandonedSources(ctx, v, spec))

@@ -3,6 +3,7 @@ package plan
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -71,9 +72,10 @@ func (p *Plan) ManagedTables(kind BlockKind) (names []string) {
 
 // validateManagedTables checks the names of tables, which become keys and paths.
 func (p *Plan) validateManagedTables() error {
-	var names, written []string
+	var written []string
+	names := slices.Sorted(maps.Keys(p.Definitions))
 	if p.Schedule != nil {
-		names = slices.Clone(p.Schedule.On)
+		names = append(names, p.Schedule.On...)
 	}
 	for i := range p.Blocks {
 		b := &p.Blocks[i]

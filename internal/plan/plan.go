@@ -66,6 +66,8 @@ type Plan struct {
 	// Schedule is nil if the pipeline only runs on demand.
 	Schedule *Schedule `json:"schedule,omitempty"`
 
+	// Definitions holds, by name, the digests of the views and external tables that were compiled into the plan.
+	Definitions map[string]string `json:"definitions,omitempty"`
 	// Partitioned is nil unless each run processes an interval of time.
 	Partitioned *Partitioning `json:"partitioned,omitempty"`
 

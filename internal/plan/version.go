@@ -63,7 +63,7 @@ func (p *Plan) SetVersion(minimum int) {
 	if p.HasSinkGroups() || p.exchangesBetweenCopies() || p.Stream != nil && slices.ContainsFunc(p.groupByDemands(), func(group int) bool { return group != 0 }) {
 		p.Version = 4
 	}
-	if p.Named || p.OrdersBranches || p.Partitioned != nil || p.Schedule != nil && len(p.Schedule.On) > 0 || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion5() }) {
+	if p.Named || p.OrdersBranches || p.Partitioned != nil || len(p.Definitions) > 0 || p.Schedule != nil && len(p.Schedule.On) > 0 || slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion5() }) {
 		p.Version = 5
 	}
 	for _, s := range p.Schemas {

@@ -16,7 +16,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 	p := &plan.Plan{
 		Name: s.name, Named: s.nameAt != nil, Feature: s.file.Feature.Title(), Scenario: s.ast.Title(),
 		Herd: s.herd, Owner: s.owner, Module: s.module, Source: s.file.Name, Schedule: s.schedule, Partitioned: s.partitioned, Stream: s.Stream,
-		Params: s.Params.List, Schemas: map[string]plan.Schema{}, Columns: s.columns,
+		Params: s.Params.List, Schemas: map[string]plan.Schema{}, Columns: s.columns, Definitions: s.definitions,
 		Edges: s.Edges, Slices: slices, Regions: regions,
 	}
 	for i := range p.Edges {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,6 +100,11 @@ func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint str
 		}
 		return fail(err.Error(), "%s, or add a contract", hint)
 	}
+	if d := info.Definition; d != nil {
+		s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "%s %s has no stored versions that a source could read", d.Kind(), b.ManagedTable()).
+			WithHint("read it by name in a SQL step: FROM %s", b.ManagedTable())
+		return nil
+	}
 	b.TableColumns = info.Schema.Columns()
 	t, err := readEmptyFile(info.Schema)
 	if err == nil {
@@ -116,11 +122,7 @@ func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint str
 // find in the table's files, by the one rule for Parquet, and no data is downloaded.
 func readEmptyFile(schema table.Schema) (*infer.Table, error) {
 	var file bytes.Buffer
-	w, err := parquet.Def.Columns.ForSink(schema.Sink("").ReadOptions.TableOptions).Create(&file, schema.Fields)
-	if err != nil {
-		return nil, err
-	}
-	if err := w.Close(); err != nil {
+	if err := WriteEmptyFile(&file, schema); err != nil {
 		return nil, err
 	}
 	t, err := infer.Columnar(&parquet.Def, bytes.NewReader(file.Bytes()), int64(file.Len()), plan.ReadOptions{}, format.SchemaOnly)
@@ -129,6 +131,15 @@ func readEmptyFile(schema table.Schema) (*infer.Table, error) {
 	}
 	t.AllowLaterNulls(true)
 	return t, nil
+}
+
+// WriteEmptyFile writes a Parquet file that has a table's schema.
+func WriteEmptyFile(file io.Writer, schema table.Schema) error {
+	w, err := parquet.Def.Columns.ForSink(schema.Sink("").ReadOptions.TableOptions).Create(file, schema.Fields)
+	if err != nil {
+		return err
+	}
+	return w.Close()
 }
 
 // managedTableNamed returns the URI of the managed table that a name in a query refers to, or "".

@@ -46,7 +46,8 @@ type Query struct {
 	// Run, if set, runs a query with one column of text, and returns up to limit values. It finds the columns of a PIVOT.
 	Run func(ctx context.Context, q *Query, limit int) ([]string, error)
 
-	pivots *pivotValues // shared with the queries that are passed to Run
+	pivots    *pivotValues // shared with the queries that are passed to Run
+	readsView bool         // is set by a compilation in a language that has no views
 }
 
 // The names of a Query's generated file and blocks.
@@ -92,6 +93,10 @@ func (q *Query) Compile(ctx context.Context, dir string) (*Result, error) {
 	r, err := compileSource(ctx, dir, QueryFile, src, options{query: q})
 	if q.pivots.err != nil {
 		return nil, q.pivots.err
+	}
+	if q.readsView && !q.Language.IsStated() { // No query of an earlier release has read one.
+		q.Language = lang.NewestVersion()
+		return q.Compile(ctx, dir)
 	}
 	return r, err
 }
@@ -158,6 +163,10 @@ func (q *Query) Columns(ctx context.Context, dir, table string) []plan.Field {
 // herd may be empty.
 func (q *Query) Pipeline(compiled *plan.Plan, tables []string, herd string) ([]byte, error) {
 	const op = "write pipeline"
+	if len(compiled.Definitions) > 0 && !q.Language.IsStated() { // as in Compile
+		q = new(*q)
+		q.Language = lang.NewestVersion()
+	}
 	src := q.settings()
 	if herd != "" {
 		src = fmt.Appendf(src, "@herd(%s)\n", lang.Quote(herd))

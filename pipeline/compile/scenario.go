@@ -72,6 +72,7 @@ type scenario struct {
 	schemas                   map[string]*graph.Schema // schemas that do not come from Go types, by name
 	examples                  []local.Example
 	queryFiles                map[string][]byte // the files of SQL steps, by name
+	definitions               map[string]string // as in plan.Plan
 	stepFiles                 map[string][]byte // the digests of the files of external steps, by name
 }
 

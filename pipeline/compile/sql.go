@@ -39,6 +39,7 @@ type expansion struct {
 	tables  map[string]*logical.Table
 	blocks  map[string]*graph.Block // by Table.Stream
 	aliases []*tableAlias
+	views   map[*logical.Table]*sql.View // by placeholder
 
 	differences []difference
 	lineStarts  []int // of text, once pos has been called

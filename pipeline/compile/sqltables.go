@@ -83,6 +83,11 @@ func (x *expansion) ownTable(name string, at int) (*logical.Table, error) {
 // Read implements sql.Catalog.
 func (x *expansion) Read(uri string, options []sql.Arg, at int) (*logical.Table, error) {
 	uri = uriOf(uri)
+	if len(options) == 0 {
+		if t, err := x.definedTable(uri, at); t != nil || err != nil {
+			return t, err
+		}
+	}
 	for _, o := range options {
 		if slices.Contains([]string{"name", "on_error", "follow"}, o.Key) {
 			return nil, &sql.Error{Offset: at, Message: "read has no option " + o.Key, Hint: "declare a @source above the step instead"}

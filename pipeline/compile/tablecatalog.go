@@ -32,7 +32,7 @@ func (c localCatalog) Names(context.Context, string) ([]string, error) { return 
 // Find ignores version, so that a pipeline for a cluster can be checked. A local run refuses it.
 func (c localCatalog) Find(_ context.Context, _, name string, _ int) (table.Info, error) {
 	t, err := c.dir.Read(name)
-	return table.Info{Schema: t.Schema, Rows: t.Rows}, err
+	return table.Info{Schema: t.Schema, Rows: t.Rows, Definition: t.Definition}, err
 }
 
 // tableCache asks a catalog each question once, although a file may be compiled several times.

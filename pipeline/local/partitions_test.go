@@ -155,3 +155,25 @@ func TestBoundsMustMatchTheClockOfTheirColumn(t *testing.T) {
 		expectRows(t, dir, "SELECT sold::TEXT AS s FROM t", "s 2026-03-08 00:00:00")
 	}
 }
+
+func TestPartitionedTableGainsColumns(t *testing.T) {
+	dir := t.TempDir()
+	const old = "SELECT ${start} AS sold, 1 AS id"
+	const added = ", 2.5::DECIMAL(4, 1) AS tip, DATE '2026-01-02' AS paid, [{'a': 'x'}] AS items, INTERVAL '1 month' AS term"
+	for day, query := range []string{old, "SELECT 'new' AS note, * FROM (" + old + added + ")", old, old + ", 'again' AS note"} {
+		if err := loadDay(t, dir, fmt.Sprint("2026-03-0", day+1), query); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expectRows(t, dir, "SELECT * EXCLUDE (sold) REPLACE (items[1].a AS items, term = INTERVAL '1 month' AS term) FROM t",
+		"id,note,tip,paid,items,term 1,,,,, 1,new,2.5,2026-01-02,x,true 1,,,,, 1,again,,,,")
+	expectRows(t, dir, "SELECT count(*) AS n FROM t WHERE tip IS NULL", "n 3")
+	expectRows(t, dir, "SELECT count(*) AS n FROM t WHERE tip > 1", "n 1")
+	for query, want := range map[string]string{
+		"SELECT ${start} AS sold": `the rows have no column "id"`, old + ", 'x' AS tip": `column "tip" has type`, old + `, 'x' AS "No_te"`: `is named like column "note"`,
+	} {
+		if err := loadDay(t, dir, "2026-03-01", query); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: error = %v, want %s", query, err, want)
+		}
+	}
+}

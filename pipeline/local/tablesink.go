@@ -50,6 +50,9 @@ func (s *tableSink) planVersion() (err error) {
 	if s.current, err = s.dir.Read(s.name); err != nil && !errors.Is(err, errs.NotFound) {
 		return err
 	}
+	if err := s.current.Definition.CheckStored("write table "+s.name, s.name); err != nil {
+		return err
+	}
 	if s.rewrites && s.first != s.current.Version {
 		return table.Overtaken(s.name, s.first, s.current.Version)
 	}

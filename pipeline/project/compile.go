@@ -190,7 +190,10 @@ func (c *compiler) afterWrite(x *Pipeline, sink *plan.Block, rows table.Schema) 
 	if err != nil && !errors.Is(err, errs.NotFound) {
 		c.err = errors.Join(c.err, err)
 	}
-	if err != nil || !sink.Appends && sink.Range == nil {
+	if refusal := old.Definition.CheckStored("write table "+name, name); refusal != nil && c.ChecksWrites {
+		c.refuseWrite(x, name, refusal)
+	}
+	if err != nil || old.Definition != nil || !sink.Appends && sink.Range == nil {
 		return table.Info{Schema: rows, Rows: old.Rows}
 	}
 	extend := old.Schema.Append
@@ -203,11 +206,16 @@ func (c *compiler) afterWrite(x *Pipeline, sink *plan.Block, rows table.Schema) 
 		extended.Fields = slices.DeleteFunc(extended.Fields, func(f plan.Field) bool { return slices.Contains(omitted, f.Name) })
 		return table.Info{Schema: extended, Rows: old.Rows}
 	}
-	if c.ChecksWrites { // The pipeline itself is valid, so a plan can still show what its change breaks.
-		at := x.sinkOf(name)
-		c.addDiagnostic(x, at.Pos, at.Width, "cannot %v", err).WithHint("%s", errs.HintOf(err))
+	if c.ChecksWrites {
+		c.refuseWrite(x, name, err)
 	}
 	return table.Info{Schema: rows, Rows: old.Rows}
+}
+
+// refuseWrite leaves the pipeline itself valid, so that a plan can still show what its change breaks.
+func (c *compiler) refuseWrite(x *Pipeline, table string, cause error) {
+	at := x.sinkOf(table)
+	c.addDiagnostic(x, at.Pos, at.Width, "cannot %v", cause).WithHint("%s", errs.HintOf(cause))
 }
 
 // checkContracts reports the columns that the contract of a source requires, but that the writer of its table does not write. The

@@ -52,6 +52,9 @@ func (b *binder) newScan(at offset, t *logical.Table) *logical.Scan {
 }
 
 func (b *binder) scanQuery(at offset, t *logical.Table) query {
+	if v := b.viewOf(t); v != nil {
+		return b.view(at, v)
+	}
 	s := b.newScan(at, t)
 	q := query{rel: s}
 	for _, c := range s.Columns {

@@ -44,6 +44,8 @@ type Table struct {
 	// Layout and Partitions, which holds the rows by name, are set if the table is partitioned.
 	Layout     *table.Layout    `json:"layout,omitempty"`
 	Partitions map[string]int64 `json:"partitions,omitempty"`
+	// Definition is set for a view or an external table.
+	Definition *table.Definition `json:"definition,omitempty"`
 }
 
 func (d Dir) path(elements ...string) string {
@@ -94,7 +96,7 @@ func (d Dir) corrupt(name, cause string) error {
 // Check is like Read, but also fails if one of the table's files is missing.
 func (d Dir) Check(name string) error {
 	t, err := d.Read(name)
-	if err != nil {
+	if err := cmp.Or(err, t.Definition.CheckStored("read table "+name, name)); err != nil {
 		return err
 	}
 	found, err := fs.Glob(os.DirFS(d.path(name)), filePattern)
@@ -126,7 +128,26 @@ func (d Dir) Commit(name string, next Table, partition string, keepsFiles bool) 
 	if keepsFiles {
 		return errs.Wrap("append to table "+name, d.addFile(name, name, file, next))
 	}
-	return errs.Wrap("replace table "+name, d.replace(name, file, next))
+	return errs.Wrap("replace table "+name, d.replace(name, next.Version, func(directory string) error { return d.addFile(name, directory, file, next) }))
+}
+
+// Define creates or replaces a view or an external table.
+//
+// Errors: Conflict if a table with files has the name.
+func (d Dir) Define(name string, definition *table.Definition, schema table.Schema) (err error) {
+	unlock, err := d.Lock()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errs.Join(err, unlock()) }()
+	old, err := d.Read(name)
+	if err == nil && old.Definition == nil {
+		return table.HasRows(name)
+	} else if err != nil && !errors.Is(err, errs.NotFound) {
+		return err
+	}
+	next := Table{Version: old.Version + 1, Schema: schema, Definition: definition}
+	return errs.Wrap("define "+name, d.replace(name, next.Version, func(directory string) error { return d.describe(directory, next) }))
 }
 
 // addFile also describes the table beforehand, so that a crash can neither leave rows without their PII marks nor reuse a file name.
@@ -150,16 +171,17 @@ func (d Dir) describe(directory string, t Table) error {
 	return cmp.Or(fsx.WriteFileAtomic(d.path(directory, descriptionFile), data, 0o644), fsx.SyncDir(d.path(directory)))
 }
 
-func (d Dir) replace(name, file string, next Table) error {
+// replace links a name to a new directory, once fill has written that.
+func (d Dir) replace(name string, version int, fill func(directory string) error) error {
 	prefix := "." + name + "-"
-	directory, link := fmt.Sprint(prefix, next.Version), d.path(prefix+"link")
+	directory, link := fmt.Sprint(prefix, version), d.path(prefix+"link")
 	if err := errors.Join(os.RemoveAll(d.path(directory)), os.RemoveAll(link)); err != nil { // A crash can leave them.
 		return err
 	}
 	if err := errors.Join(os.Mkdir(d.path(directory), 0o755), os.Symlink(directory, link)); err != nil {
 		return err
 	}
-	if err := d.addFile(name, directory, file, next); err != nil {
+	if err := fill(directory); err != nil {
 		return err
 	}
 	if info, err := os.Lstat(d.path(name)); err == nil && info.IsDir() { // A copy of the directory has followed the link.

@@ -34,6 +34,7 @@ type QueryTable struct {
 	// Identifies the masks that the caller's copies have, and is empty if there are none. The digest of a file and this value
 	// together determine the content of its copy.
 	Masks         string `protobuf:"bytes,7,opt,name=masks,proto3" json:"masks,omitempty"`
+	Definition    []byte `protobuf:"bytes,8,opt,name=definition,proto3" json:"definition,omitempty"` // for a view or an external table, in the compiler's JSON form; Resolve also returns a view's tables
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -115,6 +116,13 @@ func (x *QueryTable) GetMasks() string {
 		return x.Masks
 	}
 	return ""
+}
+
+func (x *QueryTable) GetDefinition() []byte {
+	if x != nil {
+		return x.Definition
+	}
+	return nil
 }
 
 type DescribeTablesRequest struct {
@@ -742,7 +750,7 @@ var File_runink_v1_queries_proto protoreflect.FileDescriptor
 
 const file_runink_v1_queries_proto_rawDesc = "" +
 	"\n" +
-	"\x17runink/v1/queries.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x01\n" +
+	"\x17runink/v1/queries.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\x01\n" +
 	"\n" +
 	"QueryTable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -751,7 +759,10 @@ const file_runink_v1_queries_proto_rawDesc = "" +
 	"\x05bytes\x18\x04 \x01(\x03R\x05bytes\x12\x16\n" +
 	"\x06schema\x18\x05 \x01(\fR\x06schema\x12\x14\n" +
 	"\x05files\x18\x06 \x03(\tR\x05files\x12\x14\n" +
-	"\x05masks\x18\a \x01(\tR\x05masks\"4\n" +
+	"\x05masks\x18\a \x01(\tR\x05masks\x12\x1e\n" +
+	"\n" +
+	"definition\x18\b \x01(\fR\n" +
+	"definition\"4\n" +
 	"\x15DescribeTablesRequest\x12\x1b\n" +
 	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\"G\n" +
 	"\x16DescribeTablesResponse\x12-\n" +

@@ -37,6 +37,7 @@ type ManagedTable struct {
 	PartitionBy     string                 `protobuf:"bytes,10,opt,name=partition_by,json=partitionBy,proto3" json:"partition_by,omitempty"`             // hour, day, week or month; empty if the table is not partitioned
 	PartitionZone   string                 `protobuf:"bytes,11,opt,name=partition_zone,json=partitionZone,proto3" json:"partition_zone,omitempty"`       // time zone of the partitions; empty means UTC
 	PartitionColumn string                 `protobuf:"bytes,12,opt,name=partition_column,json=partitionColumn,proto3" json:"partition_column,omitempty"` // the column that decides the partition of a row
+	Definition      *TableDefinition       `protobuf:"bytes,13,opt,name=definition,proto3" json:"definition,omitempty"`                                  // set for a view or an external table, which has no files
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -155,6 +156,175 @@ func (x *ManagedTable) GetPartitionColumn() string {
 	return ""
 }
 
+func (x *ManagedTable) GetDefinition() *TableDefinition {
+	if x != nil {
+		return x.Definition
+	}
+	return nil
+}
+
+// TableDefinition has either a query or a URI.
+type TableDefinition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Query         string                 `protobuf:"bytes,1,opt,name=query,proto3" json:"query,omitempty"`                                                                               // the SQL of a view, in language 0.5
+	Postgres      bool                   `protobuf:"varint,2,opt,name=postgres,proto3" json:"postgres,omitempty"`                                                                        // the query has PostgreSQL's dialect
+	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`                                                                               // the tables that the query names
+	Uri           string                 `protobuf:"bytes,4,opt,name=uri,proto3" json:"uri,omitempty"`                                                                                   // where the data of an external table is
+	Options       map[string]string      `protobuf:"bytes,5,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // keys of @source, and secret
+	Dataset       string                 `protobuf:"bytes,6,opt,name=dataset,proto3" json:"dataset,omitempty"`                                                                           // the URI in the catalog, whose writes start the table's readers
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableDefinition) Reset() {
+	*x = TableDefinition{}
+	mi := &file_runink_v1_tables_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableDefinition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableDefinition) ProtoMessage() {}
+
+func (x *TableDefinition) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_tables_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableDefinition.ProtoReflect.Descriptor instead.
+func (*TableDefinition) Descriptor() ([]byte, []int) {
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TableDefinition) GetQuery() string {
+	if x != nil {
+		return x.Query
+	}
+	return ""
+}
+
+func (x *TableDefinition) GetPostgres() bool {
+	if x != nil {
+		return x.Postgres
+	}
+	return false
+}
+
+func (x *TableDefinition) GetReads() []string {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
+func (x *TableDefinition) GetUri() string {
+	if x != nil {
+		return x.Uri
+	}
+	return ""
+}
+
+func (x *TableDefinition) GetOptions() map[string]string {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+func (x *TableDefinition) GetDataset() string {
+	if x != nil {
+		return x.Dataset
+	}
+	return ""
+}
+
+type PutTableRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string           `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd          string           `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`             // herd that owns the table
+	Name          string           `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`             // TABLE or SCHEMA.TABLE
+	Definition    *TableDefinition `protobuf:"bytes,4,opt,name=definition,proto3" json:"definition,omitempty"` // what the name stands for
+	Schema        []byte           `protobuf:"bytes,5,opt,name=schema,proto3" json:"schema,omitempty"`         // the columns in the compiler's JSON form; they are only listed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutTableRequest) Reset() {
+	*x = PutTableRequest{}
+	mi := &file_runink_v1_tables_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutTableRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutTableRequest) ProtoMessage() {}
+
+func (x *PutTableRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_tables_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutTableRequest.ProtoReflect.Descriptor instead.
+func (*PutTableRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *PutTableRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *PutTableRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *PutTableRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PutTableRequest) GetDefinition() *TableDefinition {
+	if x != nil {
+		return x.Definition
+	}
+	return nil
+}
+
+func (x *PutTableRequest) GetSchema() []byte {
+	if x != nil {
+		return x.Schema
+	}
+	return nil
+}
+
 type TableColumn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // column name
@@ -166,7 +336,7 @@ type TableColumn struct {
 
 func (x *TableColumn) Reset() {
 	*x = TableColumn{}
-	mi := &file_runink_v1_tables_proto_msgTypes[1]
+	mi := &file_runink_v1_tables_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -178,7 +348,7 @@ func (x *TableColumn) String() string {
 func (*TableColumn) ProtoMessage() {}
 
 func (x *TableColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[1]
+	mi := &file_runink_v1_tables_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -191,7 +361,7 @@ func (x *TableColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableColumn.ProtoReflect.Descriptor instead.
 func (*TableColumn) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TableColumn) GetName() string {
@@ -233,7 +403,7 @@ type TableVersion struct {
 
 func (x *TableVersion) Reset() {
 	*x = TableVersion{}
-	mi := &file_runink_v1_tables_proto_msgTypes[2]
+	mi := &file_runink_v1_tables_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -245,7 +415,7 @@ func (x *TableVersion) String() string {
 func (*TableVersion) ProtoMessage() {}
 
 func (x *TableVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[2]
+	mi := &file_runink_v1_tables_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -258,7 +428,7 @@ func (x *TableVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableVersion.ProtoReflect.Descriptor instead.
 func (*TableVersion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TableVersion) GetVersion() int32 {
@@ -340,7 +510,7 @@ type ListTablesRequest struct {
 
 func (x *ListTablesRequest) Reset() {
 	*x = ListTablesRequest{}
-	mi := &file_runink_v1_tables_proto_msgTypes[3]
+	mi := &file_runink_v1_tables_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -352,7 +522,7 @@ func (x *ListTablesRequest) String() string {
 func (*ListTablesRequest) ProtoMessage() {}
 
 func (x *ListTablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[3]
+	mi := &file_runink_v1_tables_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -365,7 +535,7 @@ func (x *ListTablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTablesRequest.ProtoReflect.Descriptor instead.
 func (*ListTablesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListTablesRequest) GetHerd() string {
@@ -384,7 +554,7 @@ type ListTablesResponse struct {
 
 func (x *ListTablesResponse) Reset() {
 	*x = ListTablesResponse{}
-	mi := &file_runink_v1_tables_proto_msgTypes[4]
+	mi := &file_runink_v1_tables_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +566,7 @@ func (x *ListTablesResponse) String() string {
 func (*ListTablesResponse) ProtoMessage() {}
 
 func (x *ListTablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[4]
+	mi := &file_runink_v1_tables_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +579,7 @@ func (x *ListTablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTablesResponse.ProtoReflect.Descriptor instead.
 func (*ListTablesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListTablesResponse) GetTables() []*ManagedTable {
@@ -430,7 +600,7 @@ type GetTableRequest struct {
 
 func (x *GetTableRequest) Reset() {
 	*x = GetTableRequest{}
-	mi := &file_runink_v1_tables_proto_msgTypes[5]
+	mi := &file_runink_v1_tables_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -442,7 +612,7 @@ func (x *GetTableRequest) String() string {
 func (*GetTableRequest) ProtoMessage() {}
 
 func (x *GetTableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[5]
+	mi := &file_runink_v1_tables_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -455,7 +625,7 @@ func (x *GetTableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTableRequest.ProtoReflect.Descriptor instead.
 func (*GetTableRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetTableRequest) GetHerd() string {
@@ -489,7 +659,7 @@ type TableHistoryRequest struct {
 
 func (x *TableHistoryRequest) Reset() {
 	*x = TableHistoryRequest{}
-	mi := &file_runink_v1_tables_proto_msgTypes[6]
+	mi := &file_runink_v1_tables_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -501,7 +671,7 @@ func (x *TableHistoryRequest) String() string {
 func (*TableHistoryRequest) ProtoMessage() {}
 
 func (x *TableHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[6]
+	mi := &file_runink_v1_tables_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -514,7 +684,7 @@ func (x *TableHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableHistoryRequest.ProtoReflect.Descriptor instead.
 func (*TableHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TableHistoryRequest) GetHerd() string {
@@ -540,7 +710,7 @@ type TableHistoryResponse struct {
 
 func (x *TableHistoryResponse) Reset() {
 	*x = TableHistoryResponse{}
-	mi := &file_runink_v1_tables_proto_msgTypes[7]
+	mi := &file_runink_v1_tables_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -552,7 +722,7 @@ func (x *TableHistoryResponse) String() string {
 func (*TableHistoryResponse) ProtoMessage() {}
 
 func (x *TableHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[7]
+	mi := &file_runink_v1_tables_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -565,7 +735,7 @@ func (x *TableHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableHistoryResponse.ProtoReflect.Descriptor instead.
 func (*TableHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TableHistoryResponse) GetVersions() []*TableVersion {
@@ -588,7 +758,7 @@ type RestoreTableRequest struct {
 
 func (x *RestoreTableRequest) Reset() {
 	*x = RestoreTableRequest{}
-	mi := &file_runink_v1_tables_proto_msgTypes[8]
+	mi := &file_runink_v1_tables_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +770,7 @@ func (x *RestoreTableRequest) String() string {
 func (*RestoreTableRequest) ProtoMessage() {}
 
 func (x *RestoreTableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[8]
+	mi := &file_runink_v1_tables_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +783,7 @@ func (x *RestoreTableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreTableRequest.ProtoReflect.Descriptor instead.
 func (*RestoreTableRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RestoreTableRequest) GetRequestId() string {
@@ -656,7 +826,7 @@ type DropTableRequest struct {
 
 func (x *DropTableRequest) Reset() {
 	*x = DropTableRequest{}
-	mi := &file_runink_v1_tables_proto_msgTypes[9]
+	mi := &file_runink_v1_tables_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -668,7 +838,7 @@ func (x *DropTableRequest) String() string {
 func (*DropTableRequest) ProtoMessage() {}
 
 func (x *DropTableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[9]
+	mi := &file_runink_v1_tables_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -681,7 +851,7 @@ func (x *DropTableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropTableRequest.ProtoReflect.Descriptor instead.
 func (*DropTableRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DropTableRequest) GetRequestId() string {
@@ -713,7 +883,7 @@ type DropTableResponse struct {
 
 func (x *DropTableResponse) Reset() {
 	*x = DropTableResponse{}
-	mi := &file_runink_v1_tables_proto_msgTypes[10]
+	mi := &file_runink_v1_tables_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -725,7 +895,7 @@ func (x *DropTableResponse) String() string {
 func (*DropTableResponse) ProtoMessage() {}
 
 func (x *DropTableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[10]
+	mi := &file_runink_v1_tables_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -738,7 +908,7 @@ func (x *DropTableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropTableResponse.ProtoReflect.Descriptor instead.
 func (*DropTableResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{12}
 }
 
 type TableFilesRequest struct {
@@ -751,7 +921,7 @@ type TableFilesRequest struct {
 
 func (x *TableFilesRequest) Reset() {
 	*x = TableFilesRequest{}
-	mi := &file_runink_v1_tables_proto_msgTypes[11]
+	mi := &file_runink_v1_tables_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -763,7 +933,7 @@ func (x *TableFilesRequest) String() string {
 func (*TableFilesRequest) ProtoMessage() {}
 
 func (x *TableFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[11]
+	mi := &file_runink_v1_tables_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -776,7 +946,7 @@ func (x *TableFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableFilesRequest.ProtoReflect.Descriptor instead.
 func (*TableFilesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TableFilesRequest) GetRun() string {
@@ -802,7 +972,7 @@ type TableFilesResponse struct {
 
 func (x *TableFilesResponse) Reset() {
 	*x = TableFilesResponse{}
-	mi := &file_runink_v1_tables_proto_msgTypes[12]
+	mi := &file_runink_v1_tables_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +984,7 @@ func (x *TableFilesResponse) String() string {
 func (*TableFilesResponse) ProtoMessage() {}
 
 func (x *TableFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[12]
+	mi := &file_runink_v1_tables_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +997,7 @@ func (x *TableFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableFilesResponse.ProtoReflect.Descriptor instead.
 func (*TableFilesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TableFilesResponse) GetFiles() []*TableFile {
@@ -847,7 +1017,7 @@ type TableFile struct {
 
 func (x *TableFile) Reset() {
 	*x = TableFile{}
-	mi := &file_runink_v1_tables_proto_msgTypes[13]
+	mi := &file_runink_v1_tables_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -859,7 +1029,7 @@ func (x *TableFile) String() string {
 func (*TableFile) ProtoMessage() {}
 
 func (x *TableFile) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_tables_proto_msgTypes[13]
+	mi := &file_runink_v1_tables_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -872,7 +1042,7 @@ func (x *TableFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableFile.ProtoReflect.Descriptor instead.
 func (*TableFile) Descriptor() ([]byte, []int) {
-	return file_runink_v1_tables_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_tables_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TableFile) GetDigest() string {
@@ -893,7 +1063,7 @@ var File_runink_v1_tables_proto protoreflect.FileDescriptor
 
 const file_runink_v1_tables_proto_rawDesc = "" +
 	"\n" +
-	"\x16runink/v1/tables.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x85\x03\n" +
+	"\x16runink/v1/tables.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\x03\n" +
 	"\fManagedTable\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -907,7 +1077,29 @@ const file_runink_v1_tables_proto_rawDesc = "" +
 	"\fpartition_by\x18\n" +
 	" \x01(\tR\vpartitionBy\x12%\n" +
 	"\x0epartition_zone\x18\v \x01(\tR\rpartitionZone\x12)\n" +
-	"\x10partition_column\x18\f \x01(\tR\x0fpartitionColumn\"G\n" +
+	"\x10partition_column\x18\f \x01(\tR\x0fpartitionColumn\x12:\n" +
+	"\n" +
+	"definition\x18\r \x01(\v2\x1a.runink.v1.TableDefinitionR\n" +
+	"definition\"\xb8\x02\n" +
+	"\x0fTableDefinition\x12\x1f\n" +
+	"\x05query\x18\x01 \x01(\tB\t\xbaH\x06r\x04(\x80\x80\x10R\x05query\x12\x1a\n" +
+	"\bpostgres\x18\x02 \x01(\bR\bpostgres\x12\x1f\n" +
+	"\x05reads\x18\x03 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\xd0\x0fR\x05reads\x12\x1a\n" +
+	"\x03uri\x18\x04 \x01(\tB\b\xbaH\x05r\x03(\x80\x10R\x03uri\x12K\n" +
+	"\aoptions\x18\x05 \x03(\v2'.runink.v1.TableDefinition.OptionsEntryB\b\xbaH\x05\x9a\x01\x02\x10@R\aoptions\x12\"\n" +
+	"\adataset\x18\x06 \x01(\tB\b\xbaH\x05r\x03(\x80\x10R\adataset\x1a:\n" +
+	"\fOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x01\n" +
+	"\x0fPutTableRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
+	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12B\n" +
+	"\n" +
+	"definition\x18\x04 \x01(\v2\x1a.runink.v1.TableDefinitionB\x06\xbaH\x03\xc8\x01\x01R\n" +
+	"definition\x12\x16\n" +
+	"\x06schema\x18\x05 \x01(\fR\x06schema\"G\n" +
 	"\vTableColumn\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x10\n" +
@@ -956,12 +1148,13 @@ const file_runink_v1_tables_proto_rawDesc = "" +
 	"\x05files\x18\x01 \x03(\v2\x14.runink.v1.TableFileR\x05files\"7\n" +
 	"\tTableFile\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x03R\x04size2\xa8\x03\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size2\xe4\x03\n" +
 	"\fTableService\x12C\n" +
 	"\x04List\x12\x1c.runink.v1.ListTablesRequest\x1a\x1d.runink.v1.ListTablesResponse\x12:\n" +
 	"\x03Get\x12\x1a.runink.v1.GetTableRequest\x1a\x17.runink.v1.ManagedTable\x12J\n" +
 	"\aHistory\x12\x1e.runink.v1.TableHistoryRequest\x1a\x1f.runink.v1.TableHistoryResponse\x12B\n" +
-	"\aRestore\x12\x1e.runink.v1.RestoreTableRequest\x1a\x17.runink.v1.ManagedTable\x12A\n" +
+	"\aRestore\x12\x1e.runink.v1.RestoreTableRequest\x1a\x17.runink.v1.ManagedTable\x12:\n" +
+	"\x03Put\x12\x1a.runink.v1.PutTableRequest\x1a\x17.runink.v1.ManagedTable\x12A\n" +
 	"\x04Drop\x12\x1b.runink.v1.DropTableRequest\x1a\x1c.runink.v1.DropTableResponse\x12D\n" +
 	"\x05Files\x12\x1c.runink.v1.TableFilesRequest\x1a\x1d.runink.v1.TableFilesResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
@@ -977,48 +1170,56 @@ func file_runink_v1_tables_proto_rawDescGZIP() []byte {
 	return file_runink_v1_tables_proto_rawDescData
 }
 
-var file_runink_v1_tables_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_runink_v1_tables_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_runink_v1_tables_proto_goTypes = []any{
 	(*ManagedTable)(nil),          // 0: runink.v1.ManagedTable
-	(*TableColumn)(nil),           // 1: runink.v1.TableColumn
-	(*TableVersion)(nil),          // 2: runink.v1.TableVersion
-	(*ListTablesRequest)(nil),     // 3: runink.v1.ListTablesRequest
-	(*ListTablesResponse)(nil),    // 4: runink.v1.ListTablesResponse
-	(*GetTableRequest)(nil),       // 5: runink.v1.GetTableRequest
-	(*TableHistoryRequest)(nil),   // 6: runink.v1.TableHistoryRequest
-	(*TableHistoryResponse)(nil),  // 7: runink.v1.TableHistoryResponse
-	(*RestoreTableRequest)(nil),   // 8: runink.v1.RestoreTableRequest
-	(*DropTableRequest)(nil),      // 9: runink.v1.DropTableRequest
-	(*DropTableResponse)(nil),     // 10: runink.v1.DropTableResponse
-	(*TableFilesRequest)(nil),     // 11: runink.v1.TableFilesRequest
-	(*TableFilesResponse)(nil),    // 12: runink.v1.TableFilesResponse
-	(*TableFile)(nil),             // 13: runink.v1.TableFile
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*TableDefinition)(nil),       // 1: runink.v1.TableDefinition
+	(*PutTableRequest)(nil),       // 2: runink.v1.PutTableRequest
+	(*TableColumn)(nil),           // 3: runink.v1.TableColumn
+	(*TableVersion)(nil),          // 4: runink.v1.TableVersion
+	(*ListTablesRequest)(nil),     // 5: runink.v1.ListTablesRequest
+	(*ListTablesResponse)(nil),    // 6: runink.v1.ListTablesResponse
+	(*GetTableRequest)(nil),       // 7: runink.v1.GetTableRequest
+	(*TableHistoryRequest)(nil),   // 8: runink.v1.TableHistoryRequest
+	(*TableHistoryResponse)(nil),  // 9: runink.v1.TableHistoryResponse
+	(*RestoreTableRequest)(nil),   // 10: runink.v1.RestoreTableRequest
+	(*DropTableRequest)(nil),      // 11: runink.v1.DropTableRequest
+	(*DropTableResponse)(nil),     // 12: runink.v1.DropTableResponse
+	(*TableFilesRequest)(nil),     // 13: runink.v1.TableFilesRequest
+	(*TableFilesResponse)(nil),    // 14: runink.v1.TableFilesResponse
+	(*TableFile)(nil),             // 15: runink.v1.TableFile
+	nil,                           // 16: runink.v1.TableDefinition.OptionsEntry
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
 }
 var file_runink_v1_tables_proto_depIdxs = []int32{
-	14, // 0: runink.v1.ManagedTable.updated:type_name -> google.protobuf.Timestamp
-	1,  // 1: runink.v1.ManagedTable.columns:type_name -> runink.v1.TableColumn
-	14, // 2: runink.v1.TableVersion.time:type_name -> google.protobuf.Timestamp
-	0,  // 3: runink.v1.ListTablesResponse.tables:type_name -> runink.v1.ManagedTable
-	2,  // 4: runink.v1.TableHistoryResponse.versions:type_name -> runink.v1.TableVersion
-	13, // 5: runink.v1.TableFilesResponse.files:type_name -> runink.v1.TableFile
-	3,  // 6: runink.v1.TableService.List:input_type -> runink.v1.ListTablesRequest
-	5,  // 7: runink.v1.TableService.Get:input_type -> runink.v1.GetTableRequest
-	6,  // 8: runink.v1.TableService.History:input_type -> runink.v1.TableHistoryRequest
-	8,  // 9: runink.v1.TableService.Restore:input_type -> runink.v1.RestoreTableRequest
-	9,  // 10: runink.v1.TableService.Drop:input_type -> runink.v1.DropTableRequest
-	11, // 11: runink.v1.TableService.Files:input_type -> runink.v1.TableFilesRequest
-	4,  // 12: runink.v1.TableService.List:output_type -> runink.v1.ListTablesResponse
-	0,  // 13: runink.v1.TableService.Get:output_type -> runink.v1.ManagedTable
-	7,  // 14: runink.v1.TableService.History:output_type -> runink.v1.TableHistoryResponse
-	0,  // 15: runink.v1.TableService.Restore:output_type -> runink.v1.ManagedTable
-	10, // 16: runink.v1.TableService.Drop:output_type -> runink.v1.DropTableResponse
-	12, // 17: runink.v1.TableService.Files:output_type -> runink.v1.TableFilesResponse
-	12, // [12:18] is the sub-list for method output_type
-	6,  // [6:12] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	17, // 0: runink.v1.ManagedTable.updated:type_name -> google.protobuf.Timestamp
+	3,  // 1: runink.v1.ManagedTable.columns:type_name -> runink.v1.TableColumn
+	1,  // 2: runink.v1.ManagedTable.definition:type_name -> runink.v1.TableDefinition
+	16, // 3: runink.v1.TableDefinition.options:type_name -> runink.v1.TableDefinition.OptionsEntry
+	1,  // 4: runink.v1.PutTableRequest.definition:type_name -> runink.v1.TableDefinition
+	17, // 5: runink.v1.TableVersion.time:type_name -> google.protobuf.Timestamp
+	0,  // 6: runink.v1.ListTablesResponse.tables:type_name -> runink.v1.ManagedTable
+	4,  // 7: runink.v1.TableHistoryResponse.versions:type_name -> runink.v1.TableVersion
+	15, // 8: runink.v1.TableFilesResponse.files:type_name -> runink.v1.TableFile
+	5,  // 9: runink.v1.TableService.List:input_type -> runink.v1.ListTablesRequest
+	7,  // 10: runink.v1.TableService.Get:input_type -> runink.v1.GetTableRequest
+	8,  // 11: runink.v1.TableService.History:input_type -> runink.v1.TableHistoryRequest
+	10, // 12: runink.v1.TableService.Restore:input_type -> runink.v1.RestoreTableRequest
+	2,  // 13: runink.v1.TableService.Put:input_type -> runink.v1.PutTableRequest
+	11, // 14: runink.v1.TableService.Drop:input_type -> runink.v1.DropTableRequest
+	13, // 15: runink.v1.TableService.Files:input_type -> runink.v1.TableFilesRequest
+	6,  // 16: runink.v1.TableService.List:output_type -> runink.v1.ListTablesResponse
+	0,  // 17: runink.v1.TableService.Get:output_type -> runink.v1.ManagedTable
+	9,  // 18: runink.v1.TableService.History:output_type -> runink.v1.TableHistoryResponse
+	0,  // 19: runink.v1.TableService.Restore:output_type -> runink.v1.ManagedTable
+	0,  // 20: runink.v1.TableService.Put:output_type -> runink.v1.ManagedTable
+	12, // 21: runink.v1.TableService.Drop:output_type -> runink.v1.DropTableResponse
+	14, // 22: runink.v1.TableService.Files:output_type -> runink.v1.TableFilesResponse
+	16, // [16:23] is the sub-list for method output_type
+	9,  // [9:16] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_tables_proto_init() }
@@ -1032,7 +1233,7 @@ func file_runink_v1_tables_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_tables_proto_rawDesc), len(file_runink_v1_tables_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	TableService_Get_FullMethodName     = "/runink.v1.TableService/Get"
 	TableService_History_FullMethodName = "/runink.v1.TableService/History"
 	TableService_Restore_FullMethodName = "/runink.v1.TableService/Restore"
+	TableService_Put_FullMethodName     = "/runink.v1.TableService/Put"
 	TableService_Drop_FullMethodName    = "/runink.v1.TableService/Drop"
 	TableService_Files_FullMethodName   = "/runink.v1.TableService/Files"
 )
@@ -33,7 +34,7 @@ const (
 //
 // TableService manages the tables that pipelines write to table:// URIs. It requires state version 5.
 type TableServiceClient interface {
-	// List lists tables without their columns, sorted by herd and name.
+	// List lists tables without their columns and queries, sorted by herd and name.
 	List(ctx context.Context, in *ListTablesRequest, opts ...grpc.CallOption) (*ListTablesResponse, error)
 	// Get describes a version of a table.
 	Get(ctx context.Context, in *GetTableRequest, opts ...grpc.CallOption) (*ManagedTable, error)
@@ -41,6 +42,8 @@ type TableServiceClient interface {
 	History(ctx context.Context, in *TableHistoryRequest, opts ...grpc.CallOption) (*TableHistoryResponse, error)
 	// Restore creates a new version with the rows of an earlier one.
 	Restore(ctx context.Context, in *RestoreTableRequest, opts ...grpc.CallOption) (*ManagedTable, error)
+	// Put creates or replaces a view or an external table. The latter needs the admin role.
+	Put(ctx context.Context, in *PutTableRequest, opts ...grpc.CallOption) (*ManagedTable, error)
 	// Drop removes a table with all its versions. It fails while a run is reading the table.
 	Drop(ctx context.Context, in *DropTableRequest, opts ...grpc.CallOption) (*DropTableResponse, error)
 	// Files lists the files that a source of a run reads. The calling node must have a slice with that source.
@@ -95,6 +98,16 @@ func (c *tableServiceClient) Restore(ctx context.Context, in *RestoreTableReques
 	return out, nil
 }
 
+func (c *tableServiceClient) Put(ctx context.Context, in *PutTableRequest, opts ...grpc.CallOption) (*ManagedTable, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ManagedTable)
+	err := c.cc.Invoke(ctx, TableService_Put_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *tableServiceClient) Drop(ctx context.Context, in *DropTableRequest, opts ...grpc.CallOption) (*DropTableResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DropTableResponse)
@@ -121,7 +134,7 @@ func (c *tableServiceClient) Files(ctx context.Context, in *TableFilesRequest, o
 //
 // TableService manages the tables that pipelines write to table:// URIs. It requires state version 5.
 type TableServiceServer interface {
-	// List lists tables without their columns, sorted by herd and name.
+	// List lists tables without their columns and queries, sorted by herd and name.
 	List(context.Context, *ListTablesRequest) (*ListTablesResponse, error)
 	// Get describes a version of a table.
 	Get(context.Context, *GetTableRequest) (*ManagedTable, error)
@@ -129,6 +142,8 @@ type TableServiceServer interface {
 	History(context.Context, *TableHistoryRequest) (*TableHistoryResponse, error)
 	// Restore creates a new version with the rows of an earlier one.
 	Restore(context.Context, *RestoreTableRequest) (*ManagedTable, error)
+	// Put creates or replaces a view or an external table. The latter needs the admin role.
+	Put(context.Context, *PutTableRequest) (*ManagedTable, error)
 	// Drop removes a table with all its versions. It fails while a run is reading the table.
 	Drop(context.Context, *DropTableRequest) (*DropTableResponse, error)
 	// Files lists the files that a source of a run reads. The calling node must have a slice with that source.
@@ -154,6 +169,9 @@ func (UnimplementedTableServiceServer) History(context.Context, *TableHistoryReq
 }
 func (UnimplementedTableServiceServer) Restore(context.Context, *RestoreTableRequest) (*ManagedTable, error) {
 	return nil, status.Error(codes.Unimplemented, "method Restore not implemented")
+}
+func (UnimplementedTableServiceServer) Put(context.Context, *PutTableRequest) (*ManagedTable, error) {
+	return nil, status.Error(codes.Unimplemented, "method Put not implemented")
 }
 func (UnimplementedTableServiceServer) Drop(context.Context, *DropTableRequest) (*DropTableResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Drop not implemented")
@@ -254,6 +272,24 @@ func _TableService_Restore_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TableService_Put_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PutTableRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TableServiceServer).Put(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TableService_Put_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TableServiceServer).Put(ctx, req.(*PutTableRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TableService_Drop_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DropTableRequest)
 	if err := dec(in); err != nil {
@@ -312,6 +348,10 @@ var TableService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Restore",
 			Handler:    _TableService_Restore_Handler,
+		},
+		{
+			MethodName: "Put",
+			Handler:    _TableService_Put_Handler,
 		},
 		{
 			MethodName: "Drop",

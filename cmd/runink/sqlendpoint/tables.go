@@ -23,7 +23,7 @@ import (
 const maxLoggedBytes = 2048
 
 func workerTable(t *v1.QueryTable) worker.Table {
-	return worker.Table{Name: t.GetName(), Rows: t.GetRows(), Bytes: t.GetBytes(), Schema: t.GetSchema()}
+	return worker.Table{Name: t.GetName(), Rows: t.GetRows(), Bytes: t.GetBytes(), Schema: t.GetSchema(), Definition: t.GetDefinition()}
 }
 
 func (c *session) listTables(ctx context.Context) (tables []worker.Table, _ error) {

@@ -111,7 +111,11 @@ func (t *tableNode) box() g.Node {
 		target, writer = pipelineURL("", t.herd, name), "by "+truncateStart(name, 19)
 	}
 	size := ""
-	if t.stored != nil {
+	if d := t.stored.GetDefinition(); d.GetUri() != "" {
+		size = "external"
+	} else if d != nil {
+		size = "view"
+	} else if t.stored != nil {
 		size = fmt.Sprintf("v%d, %s", t.stored.GetVersion(), compactRowCount(t.stored.GetRows()))
 	}
 	const stateHeight, radius = 22, 5
@@ -137,7 +141,7 @@ func tableList(tables []*tableNode) g.Node {
 	columns := []string{"State", "Table|fill", "Herd|wide", "Written by|wide", "Reads|wide", "Rows|number", "Updated|wide"}
 	return h.Div(h.ID("list"), table(columns, g.Map(tables, func(t *tableNode) g.Node {
 		rows := cell("number", orDash(""))
-		if t.stored != nil {
+		if t.stored != nil && t.stored.GetDefinition() == nil {
 			rows = number(t.stored.GetRows())
 		}
 		return h.Tr(h.ID("table-"+t.key()),

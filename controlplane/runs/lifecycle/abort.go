@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -174,7 +175,7 @@ func (a *runAttempts) advanceRun() error {
 		return nil
 	case a.st.Phase == model.RunPublishing:
 		a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = model.RunSucceeded, "", "", a.now
-		return a.traceRun()
+		return cmp.Or(a.recordExternalWrites(), a.traceRun())
 	}
 	if stages, err := a.mayHaveStaged(); err != nil {
 		return err

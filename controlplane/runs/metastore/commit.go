@@ -45,7 +45,7 @@ func (w *Write) Check(r barn.Reader, herd string) (warnings []string, err error)
 	if err != nil || !exists {
 		return nil, err
 	}
-	if err := t.Layout.CheckWriter(t.Table, w.Layout); err != nil || !w.Appends && w.Layout == nil {
+	if err := t.checkWriter(w); err != nil || !w.Appends && w.Layout == nil {
 		return nil, err
 	}
 	if w.Appends && t.Size.Files >= MaxFiles*9/10 {
@@ -58,6 +58,10 @@ func (w *Write) Check(r barn.Reader, herd string) (warnings []string, err error)
 		warnings = append(warnings, fmt.Sprintf("the rows have no column %q, so it is null in this partition of table %s", column, t.Table))
 	}
 	return warnings, nil
+}
+
+func (t *Table) checkWriter(w *Write) error {
+	return cmp.Or(t.Definition.CheckStored("write table "+t.Table, t.Table), t.Layout.CheckWriter(t.Table, w.Layout))
 }
 
 func (w *Write) appendedSchema(t *Table) (table.Schema, error) {
@@ -97,7 +101,7 @@ func (w *Write) Commit(tx *barn.Tx, m barn.Meta, run *model.Spec, parts []model.
 // commitRows gets a zero t if the table is new.
 func (w *Write) commitRows(tx *barn.Tx, m barn.Meta, t Table, run *model.Spec, parts []model.Part) (err error) {
 	name, exists := Name{run.Herd, w.Table}, t.Latest > 0
-	if err := t.Layout.CheckWriter(t.Table, w.Layout); exists && err != nil {
+	if err := t.checkWriter(w); exists && err != nil {
 		return err
 	}
 	v := Version{Operation: OpReplace, By: run.Owner, Run: run.ID, Pipeline: run.Name, Schema: &w.Schema}
@@ -167,7 +171,7 @@ func Restore(tx *barn.Tx, m barn.Meta, n Name, number int) (Table, error) {
 	if err != nil {
 		return t, err
 	}
-	if err := t.CheckVersion(number); err != nil {
+	if err := cmp.Or(t.Definition.CheckStored("restore table", t.Table), t.CheckVersion(number)); err != nil {
 		return t, err
 	}
 	if t.Layout != nil {

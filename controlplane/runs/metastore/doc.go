@@ -4,6 +4,7 @@
 //	/tableversion/<herd>/<name>/<number>  Version
 //	/tablepin/<herd>/<name>/<run>         the versions that a run reads
 //	/tableorigin/<herd>/<name>            the columns of other tables from which the rows derive
+//	/tableexternal/<herd>/<name>          the dataset behind an external table
 //
 // The rows are in Parquet files, which are blobs of the artifact store. A version lists only the files that it adds to its parent,
 // so the cost of a commit does not depend on the size of the table. Small files are merged later (compaction.go).

@@ -157,7 +157,7 @@ func (n Name) mark(tx *barn.Tx, marks []plan.Field) (before table.Schema, _ erro
 	if err != nil || len(t.Schema.Marks()) == len(before.Marks()) {
 		return before, err
 	}
-	if t.Layout == nil { // The version may be restored after another has withdrawn the mark.
+	if t.Layout == nil && t.Definition == nil { // The version may be restored after another has withdrawn the mark.
 		v, err := t.version(tx, t.Latest)
 		v.Schema = &t.Schema
 		if err := cmp.Or(err, versions.Put(tx, t.versionKey(t.Latest), v)); err != nil {

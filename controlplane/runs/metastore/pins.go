@@ -45,7 +45,7 @@ func CheckUnread(r barn.Reader, op string, n Name) error {
 func Resolve(r barn.Reader, run *model.Spec) (reads []model.TableRead, bytes int64, _ error) {
 	for _, read := range run.TableReads {
 		t, err := Read(r, Name{run.Herd, read.Table})
-		if err != nil {
+		if err := cmp.Or(err, t.Definition.CheckStored("", t.Table)); err != nil {
 			return nil, 0, errs.Wrap("source "+read.Block, err)
 		}
 		read.Version = cmp.Or(read.Version, t.Latest)

@@ -60,6 +60,10 @@ type Table struct {
 	// Layout is set if the table is partitioned. Empty is then a file without rows, if any run has written one.
 	Layout *table.Layout `json:"layout,omitempty"`
 	Empty  *File         `json:"empty,omitempty"`
+	// Definition is set for a view or an external table, which has no Version records. Events holds the latest writes of an
+	// external table, oldest first.
+	Definition *table.Definition `json:"definition,omitempty"`
+	Events     []Event           `json:"events,omitempty"`
 }
 
 // Size is the size of a version, including its ancestors.
@@ -166,6 +170,9 @@ type Content struct {
 // Files returns the files of a version, in the order of their rows. It may omit those that have no row in an interval,
 // which may be nil.
 func (t *Table) Files(r barn.Reader, number int, within *Interval) ([]File, error) {
+	if t.Definition != nil {
+		return nil, nil
+	}
 	if t.Layout != nil {
 		return t.partitionFiles(r, number, within)
 	}

@@ -90,6 +90,7 @@ func Drop(tx *barn.Tx, n Name) error {
 	tables.Delete(tx, n.key())
 	pins.DeleteAll(tx, n.key()+"/")
 	derivations.Delete(tx, n.key())
+	externals.Delete(tx, n.key())
 	return cmp.Or(t.dropPartitions(tx), n.removeVersionsBefore(tx, t.Latest+1))
 }
 

@@ -68,6 +68,8 @@ type Spec struct {
 
 	// TableReads lists the sources that read managed tables.
 	TableReads []TableRead `json:"table_reads,omitempty"`
+	// ExternalWrites lists the external tables whose data the run publishes. It requires feature.ManagedTables.
+	ExternalWrites []string `json:"external_writes,omitempty"`
 
 	HasDeadLetterFile bool `json:"-"` // the plan has a dead-letter file; valid only during admission
 	// TableBytes is the size of the tables in TableReads, or -1 if it is unknown. It is valid only during admission.

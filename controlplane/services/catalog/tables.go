@@ -18,7 +18,7 @@ const (
 	pipelines     barn.Table[pipeline] = "/catalog/pipeline/"
 	terms         barn.Table[term]     = "/catalog/term/"
 	ingestedIndex barn.Table[uint64]   = "/catalog/learned"
-	markedHerds barn.Table[string] = "/catalog/marked/"
+	markedHerds   barn.Table[string]   = "/catalog/marked/"
 )
 
 // entry is the catalog record of one dataset.

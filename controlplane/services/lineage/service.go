@@ -57,7 +57,7 @@ func (s *server) Lineage(ctx context.Context, req *v1.LineageRequest) (*v1.Linea
 	}
 	return governance.Walk(v, governance.Query{
 		Writers: writers,
-		Run: req.GetRun(), Dataset: req.GetDataset(), Up: req.Direction != "down", Down: req.Direction != "up",
+		Run:     req.GetRun(), Dataset: req.GetDataset(), Up: req.Direction != "down", Down: req.Direction != "up",
 		Depth: int(req.Depth), Visible: service.CallerOf(ctx).InHerd,
 		Column: req.GetColumn(), ListColumns: req.GetListColumns(),
 		Plan: func(run string) (*plan.Plan, error) {

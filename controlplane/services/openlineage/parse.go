@@ -32,7 +32,8 @@ type event struct {
 	Run       *struct {
 		RunID  string `json:"runId"`
 		Facets struct {
-			Engine struct{ Name string } `json:"processing_engine"`
+			Engine      struct{ Name string } `json:"processing_engine"`
+			NominalTime struct{ NominalStartTime, NominalEndTime string }
 		}
 	}
 	Job *struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/governance"
 	ol "github.com/runink/runink/controlplane/governance/openlineage"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/internal/data/dataset"
@@ -26,6 +27,9 @@ type postPayload struct {
 	Run     *governance.JobRun `json:"run,omitempty"`
 	Reports []catalog.Report   `json:"reports,omitempty"`
 	Checks  []checkResults     `json:"checks,omitempty"`
+	// From and To are the run's nominal times, if it has both.
+	From time.Time `json:"from,omitzero"`
+	To   time.Time `json:"to,omitzero"`
 
 	ownNamespace string // the namespace under which the herd's files are reported to other tools
 	size         int    // estimated stored size; see addSize
@@ -80,10 +84,10 @@ func (s *server) Post(ctx context.Context, req *v1.PostLineageRequest) (*v1.Post
 	return &v1.PostLineageResponse{}, s.host.ProposeEncoded(ctx, service.CallerOf(ctx).String(), cmdPost, data, "", nil)
 }
 
-func applyPost(tx *barn.Tx, _ barn.Meta, p postPayload) (none, error) {
+func applyPost(tx *barn.Tx, m barn.Meta, p postPayload) (none, error) {
 	err := catalog.RequireHerd(tx, opPost, p.Herd)
 	if err == nil && p.Run != nil {
-		err = governance.StoreJobRun(tx, *p.Run)
+		err = cmp.Or(p.recordExternalWrites(tx, m.Time), governance.StoreJobRun(tx, *p.Run))
 	}
 	for _, r := range p.Reports {
 		err = cmp.Or(err, catalog.Observe(tx, r))
@@ -92,6 +96,23 @@ func applyPost(tx *barn.Tx, _ barn.Meta, p postPayload) (none, error) {
 		err = cmp.Or(err, catalog.RecordChecks(tx, p.Run, c.URI, c.Assertions))
 	}
 	return none{}, err
+}
+
+// recordExternalWrites tells the external tables of the first event in which a run succeeds. It must precede StoreJobRun.
+func (p *postPayload) recordExternalWrites(tx *barn.Tx, now time.Time) error {
+	earlier, err := p.Run.Stored(tx)
+	if err != nil || p.Run.State != governance.JobSucceeded || earlier.State != "" && earlier.State != governance.JobRunning {
+		return err
+	}
+	var uris []string
+	for _, d := range slices.Concat(earlier.Outputs, p.Run.Outputs) {
+		uris = append(uris, d.URI)
+	}
+	names, err := metastore.ExternalTables(tx, p.Herd, uris)
+	if err != nil {
+		return err
+	}
+	return metastore.RecordEvent(tx, p.Herd, names, metastore.Event{Time: now, From: p.From, To: p.To})
 }
 
 func (p *postPayload) read(e *event, now time.Time) error {
@@ -116,6 +137,11 @@ func (p *postPayload) readJob(e *event, eventTime time.Time) {
 	p.Run = run
 	if e.Run != nil {
 		run.ID, run.State, run.Tool = e.Run.RunID, jobStates[e.EventType], cmp.Or(run.Tool, e.Run.Facets.Engine.Name)
+		from, fromErr := time.Parse(time.RFC3339, e.Run.Facets.NominalTime.NominalStartTime)
+		to, toErr := time.Parse(time.RFC3339, e.Run.Facets.NominalTime.NominalEndTime)
+		if fromErr == nil && toErr == nil && from.Before(to) { // A run by hand in Airflow has an empty interval.
+			p.From, p.To = from, to
+		}
 	}
 	p.addSize(run.Tool)
 	for _, in := range withOtherNames(e.Inputs) {

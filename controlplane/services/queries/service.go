@@ -65,7 +65,11 @@ func (s *server) view(ctx context.Context, herd string) (barn.View, error) {
 
 func describe(t *metastore.Table) (*v1.QueryTable, error) {
 	schema, err := json.Marshal(t.Schema)
-	return &v1.QueryTable{Name: t.Table, Version: int32(t.Latest), Rows: t.Size.Rows, Bytes: t.Size.Bytes, Schema: schema}, err
+	out := &v1.QueryTable{Name: t.Table, Version: int32(t.Latest), Rows: t.Size.Rows, Bytes: t.Size.Bytes, Schema: schema}
+	if t.Definition != nil && err == nil {
+		out.Definition, err = json.Marshal(t.Definition)
+	}
+	return out, err
 }
 
 // Describe implements QueryService.
@@ -113,13 +117,18 @@ func (s *server) Resolve(ctx context.Context, req *v1.ResolveQueryRequest) (*v1.
 }
 
 func findTables(r barn.Reader, req *v1.ResolveQueryRequest) (found []metastore.Table, _ error) {
-	for _, reference := range req.GetTables() {
-		t, exists, err := findFirst(r, req.GetHerd(), reference.GetCandidates())
+	for queue := slices.Clone(req.GetTables()); len(queue) > 0; queue = queue[1:] {
+		t, exists, err := findFirst(r, req.GetHerd(), queue[0].GetCandidates())
 		if err != nil {
 			return nil, err
 		}
-		if exists && !slices.ContainsFunc(found, func(other metastore.Table) bool { return other.Name == t.Name }) {
-			found = append(found, t)
+		if !exists || slices.ContainsFunc(found, func(other metastore.Table) bool { return other.Name == t.Name }) {
+			continue
+		}
+		if found = append(found, t); t.Definition != nil {
+			for _, name := range t.Definition.Reads {
+				queue = append(queue, &v1.TableReference{Candidates: []string{name}})
+			}
 		}
 	}
 	return found, nil

@@ -73,7 +73,7 @@ func (h Hooks) put(tx *barn.Tx, m barn.Meta, p putPayload) (Schedule, error) {
 	if err := replaceSchedule(tx, &s); err != nil {
 		return s, err
 	}
-	return s, checkAcyclic(tx, s.Herd, &s)
+	return s, checkTriggers(tx, opPut, s.Herd, &s)
 }
 
 func (h Hooks) checkHerd(tx *barn.Tx, op, herd string) error {

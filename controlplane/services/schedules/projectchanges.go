@@ -238,7 +238,7 @@ func (c *comparison) addTableChange(change *apiv1.ProjectChange, t *apiv1.Projec
 	if !isOwn {
 		change.Details = append(change.Details, "writes "+t.Name)
 	}
-	if exists && stored.Layout != t.Layout {
+	if exists && existing.Definition == nil && stored.Layout != t.Layout {
 		change.Conflict = fmt.Sprintf("table %s is %s, but would be %s; write another table, or drop this one first", t.Name, stored.Layout, t.Layout)
 	}
 	if len(before.Types) > 0 {

@@ -105,7 +105,7 @@ func (h Hooks) apply(tx *barn.Tx, m barn.Meta, p applyPayload) (projectRecord, e
 			}
 		}
 	}
-	if err := checkAcyclic(tx, next.Herd, added...); err != nil {
+	if err := checkTriggers(tx, opApply, next.Herd, added...); err != nil {
 		return next, err
 	}
 	next.Revision++

@@ -14,6 +14,7 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -154,7 +155,12 @@ func (m *Manager) definitionOf(p *plan.Plan, req *apiv1.PutScheduleRequest) (_ *
 		d.Inputs = append(d.Inputs, Input{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, URI: in.Uri})
 	}
 	if len(d.On) > 0 || d.Partitioned != nil {
-		d.Writes = p.ManagedTables(plan.KindSink)
+		params := map[string]string{}
+		maps.Copy(params, d.Params)
+		for _, name := range p.ParamsOfSchedule() {
+			params[name] = "*"
+		}
+		d.Writes, d.Publishes = p.ManagedTables(plan.KindSink), dataset.Published(p, params)
 	}
 	if d.Times != "" || d.isManual() && p.Schedule != nil {
 		_, err = m.calendars.get(d)

@@ -19,6 +19,7 @@ import (
 //   - A scheduled time makes every partition stale that has ended and never run, and the last few (lookback).
 //   - A commit to a partition of a table in on= makes those stale that overlap it.
 //   - A commit to a table in on= that has no partitions makes every partition stale that has ended.
+//   - A write of an external table in on= makes those stale that have ended and overlap its interval, or else the latest that has ended.
 
 const (
 	// maxSwept is the number of partitions that can run at which a sweep pauses, so that a long history is not all held at once.
@@ -98,13 +99,36 @@ func (x *staleness) addTableChanges() error {
 			continue
 		}
 		x.progress.Seen = max(x.progress.Seen, t.Commit)
-		if t.Layout == nil {
+		if t.Definition != nil {
+			if err := x.addEvents(t); err != nil {
+				return err
+			}
+		} else if t.Layout == nil {
 			x.progress.Swept, x.progress.SweepCommit = "", max(x.progress.SweepCommit, t.Commit)
 			if t.Updated.After(x.progress.SweepUntil) {
 				x.progress.SweepUntil = t.Updated
 			}
 		} else if err := x.addPartitionChanges(t); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+func (x *staleness) addEvents(t *metastore.Table) error {
+	for _, e := range t.Events {
+		if e.Commit <= x.s.Seen {
+			continue
+		}
+		latest := x.calendar.Previous(x.calendar.At(e.Time))
+		from, to := latest.Start, latest.End
+		if !e.From.IsZero() {
+			from, to = e.From, slices.MinFunc([]time.Time{e.To, to}, time.Time.Compare)
+		}
+		for p := range x.calendar.Overlapping(from, to) {
+			if _, err := x.add(p.Name, e.Commit); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package schedules
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -169,8 +171,20 @@ func (g *triggerGraph) unfinishedWork(s *Schedule, written *metastore.Table) (st
 	return "", err
 }
 
-// checkAcyclic refuses schedules whose runs would start each other forever. r must have them already.
-func checkAcyclic(r barn.Reader, herd string, added ...*Schedule) error {
+// CheckReaders returns an Invalid error if the new definition of a table does not suit the schedules that have it in on=.
+func CheckReaders(r barn.Reader, name metastore.Name) error {
+	all, err := List(r, name.Herd)
+	var readers []*Schedule
+	for i := range all {
+		if slices.Contains(all[i].On, name.Table) {
+			readers = append(readers, &all[i])
+		}
+	}
+	return cmp.Or(err, checkTriggers(r, "define "+name.Table, name.Herd, readers...))
+}
+
+// checkTriggers refuses schedules that nothing would start, or whose runs would start each other forever. r must have them already.
+func checkTriggers(r barn.Reader, op, herd string, added ...*Schedule) error {
 	if !slices.ContainsFunc(added, func(s *Schedule) bool { return len(s.On) > 0 }) {
 		return nil
 	}
@@ -178,12 +192,36 @@ func checkAcyclic(r barn.Reader, herd string, added ...*Schedule) error {
 	if err != nil {
 		return err
 	}
+	for i := range all {
+		external, err := metastore.ExternalTables(r, herd, all[i].Publishes)
+		if err != nil {
+			return err
+		}
+		all[i].Writes = append(all[i].Writes, external...)
+	}
 	g := newTriggerGraph(r, all)
 	for _, s := range added {
+		if err := g.checkNoViews(op, s); err != nil {
+			return err
+		}
 		clear(g.isVisited)
 		if cycle := g.findCycle(s, s.Name); cycle != nil {
-			return errs.E(errs.Invalid, opPut, "the schedules would start each other forever: %s", strings.Join(append(cycle, s.Name), ", then ")).
+			return errs.E(errs.Invalid, op, "the schedules would start each other forever: %s", strings.Join(append(cycle, s.Name), ", then ")).
 				WithHint("remove a table from on= in one of them")
+		}
+	}
+	return nil
+}
+
+func (g *triggerGraph) checkNoViews(op string, s *Schedule) error {
+	for _, name := range s.On {
+		t, err := g.table(s, name)
+		if err != nil {
+			return err
+		}
+		if t.Definition.Kind() == table.KindView {
+			return errs.E(errs.Invalid, op, "schedule %s has view %s in on=, but no run writes a view", s.Name, name).
+				WithHint("name the view's tables there instead: %s", strings.Join(t.Definition.Reads, ", "))
 		}
 	}
 	return nil

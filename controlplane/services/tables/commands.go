@@ -16,6 +16,7 @@ import (
 
 const (
 	cmdRestore = "tables.restore"
+	cmdPut     = "tables.put"
 	cmdDrop    = "tables.drop"
 	cmdExpire  = "tables.expire"
 	cmdCompact = "tables.compact"
@@ -48,6 +49,7 @@ func register(reg *barn.Registry) {
 			Herd: t.Herd, URI: plan.TableScheme + t.Table, Time: m.Time, Reporter: "restore by " + m.Principal, Written: true, Fields: t.Schema.Fields,
 		})
 	}), since)
+	reg.Handle(cmdPut, 1, barn.JSONHandler(put), since)
 	reg.Handle(cmdDrop, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p metastore.Name) (struct{}, error) {
 		tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table})
 		return struct{}{}, metastore.Drop(tx, p)

@@ -9,5 +9,8 @@ http:
     - selector: runink.v1.TableService.Restore
       post: /v1/herds/{herd}/tables/{name}/restore
       body: "*"
+    - selector: runink.v1.TableService.Put
+      put: /v1/herds/{herd}/tables/{name}
+      body: "*"
     - selector: runink.v1.TableService.Drop
       delete: /v1/herds/{herd}/tables/{name}

@@ -32,6 +32,7 @@ func Service() service.Definition {
 			v1.TableService_Get_FullMethodName:     rule(service.Viewer),
 			v1.TableService_History_FullMethodName: rule(service.Viewer),
 			v1.TableService_Restore_FullMethodName: rule(service.Runner),
+			v1.TableService_Put_FullMethodName:     rule(service.Runner),
 			v1.TableService_Drop_FullMethodName:    rule(service.Admin), // Unlike a replacement, it cannot be undone.
 			v1.TableService_Files_FullMethodName:   {Allow: service.NodeRoles()},
 		},
@@ -85,7 +86,11 @@ func (s *server) List(ctx context.Context, req *v1.ListTablesRequest) (*v1.ListT
 			return nil, err
 		}
 		for i := range all {
-			out.Tables = append(out.Tables, summaryOf(&all[i]))
+			t := summaryOf(&all[i])
+			if t.Definition != nil {
+				t.Definition.Query = "" // All queries together could exceed the size of a message.
+			}
+			out.Tables = append(out.Tables, t)
 		}
 	}
 	return out, nil
@@ -125,6 +130,9 @@ func summaryOf(t *metastore.Table) *v1.ManagedTable {
 	}
 	if l := t.Layout; l != nil {
 		out.PartitionBy, out.PartitionZone, out.PartitionColumn = l.By, l.Zone, l.Column
+	}
+	if d := t.Definition; d != nil {
+		out.Definition = &v1.TableDefinition{Query: d.Query, Postgres: d.Postgres, Reads: d.Reads, Uri: d.URI, Options: d.Options, Dataset: d.Dataset}
 	}
 	return out
 }

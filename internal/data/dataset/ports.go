@@ -60,6 +60,16 @@ func (p Port) describesChange(f plan.Field) bool {
 	return f.Name == b.Flow.Changes.Operation || f.Name == b.Connector.Options["added_columns"]
 }
 
+// Published returns the URIs of the datasets that a batch plan writes to other systems.
+func Published(p *plan.Plan, params map[string]string) (uris []string) {
+	for i := range p.Blocks {
+		if b := &p.Blocks[i]; b.Kind == plan.KindSink && b.Connector != nil && p.Stream == nil {
+			uris = append(uris, PortOf(p, b, params).URI)
+		}
+	}
+	return slices.DeleteFunc(uris, func(uri string) bool { return uri == "" })
+}
+
 // Ports returns the plan's sources and sinks that have columns.
 func Ports(p *plan.Plan, params map[string]string) (ports []Port) {
 	for i := range p.Blocks {

@@ -206,8 +206,9 @@ func (l *Layout) CheckWriter(table string, sink *Layout) error {
 
 // Info is what the compiler knows about a version.
 type Info struct {
-	Schema Schema
-	Rows   int64
+	Schema     Schema
+	Rows       int64
+	Definition *Definition // nil if the table has files
 }
 
 // NotFound returns the error for a table that does not exist in a place, such as "herd prod".

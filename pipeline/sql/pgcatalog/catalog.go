@@ -27,6 +27,7 @@ type Table struct {
 	Name        string // TABLE or SCHEMA.TABLE
 	Rows, Bytes int64
 	Columns     []types.Member
+	View        string // the query of a view, or ""
 }
 
 // Catalog is the catalog of one statement. It is not safe for concurrent use.

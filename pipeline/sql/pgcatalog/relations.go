@@ -146,13 +146,13 @@ func relations() []relation {
 		{"pg_catalog.pg_settings", "name:t setting:t", (*Catalog).settingRows},
 		{"pg_catalog.pg_statistic_ext", "oid:o stxrelid:o stxname:t stxnamespace:o stxowner:o stxstattarget:i stxkeys:o[] stxkind:t[]", nil},
 		{"pg_catalog.pg_tables", `schemaname:t tablename:t tableowner:t tablespace:t hasindexes:b=false hasrules:b=false hastriggers:b=false
-			rowsecurity:b=false`, (*Catalog).tableRows},
+			rowsecurity:b=false`, (*Catalog).baseTableRows},
 		{"pg_catalog.pg_tablespace", "oid:o=1663 spcname:t=pg_default spcowner:o=10 spcacl:t[] spcoptions:t[]", oneRow},
 		{"pg_catalog.pg_trigger", "oid:o tgrelid:o tgname:t tgfoid:o tgtype:s tgenabled:t tgisinternal:b tgconstraint:o", nil},
 		{"pg_catalog.pg_type", `oid:o typname:t typnamespace:o=11 typowner:o=10 typlen:s typtype:t=b typcategory:t typisdefined:b=true typdelim:t=,
 			typrelid:o=0 typelem:o typarray:o typinput:o typoutput:o typreceive:o typsend:o typstorage:t typnotnull:b=false typbasetype:o=0
 			typtypmod:i=-1 typndims:i=0 typcollation:o typdefault:t typacl:t[]`, typeRows},
-		{"pg_catalog.pg_views", "schemaname:t viewname:t viewowner:t definition:t", nil},
+		{"pg_catalog.pg_views", "schemaname:t viewname:t viewowner:t definition:t", (*Catalog).viewRows},
 		{namesRelation, "oid:o name:t is_visible:b=false bytes:o", (*Catalog).nameRows},
 
 		{"information_schema.columns", `table_catalog:t table_schema:t table_name:t column_name:t ordinal_position:i column_default:t
@@ -171,6 +171,6 @@ func relations() []relation {
 		{"information_schema.table_constraints", `constraint_catalog:t constraint_schema:t constraint_name:t table_catalog:t table_schema:t
 			table_name:t constraint_type:t is_deferrable:t initially_deferred:t`, nil},
 		{"information_schema.tables", "table_catalog:t table_schema:t table_name:t table_type:t is_insertable_into:t=NO is_typed:t=NO", (*Catalog).tableRows},
-		{"information_schema.views", "table_catalog:t table_schema:t table_name:t view_definition:t is_updatable:t", nil},
+		{"information_schema.views", "table_catalog:t table_schema:t table_name:t view_definition:t is_updatable:t=NO", (*Catalog).viewRows},
 	}
 }

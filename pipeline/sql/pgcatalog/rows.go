@@ -47,8 +47,12 @@ func (c *Catalog) namespaceRows() (rows []row) {
 
 func (c *Catalog) classRows() (rows []row) {
 	for _, t := range c.classes {
+		kind := "r"
+		if t.View != "" {
+			kind = "v"
+		}
 		rows = append(rows, row{
-			"oid": t.oid, "relname": t.name, "relnamespace": schemaOID(t.schema), "relkind": "r",
+			"oid": t.oid, "relname": t.name, "relnamespace": schemaOID(t.schema), "relkind": kind,
 			"relpages": (t.Bytes + pageSize - 1) / pageSize, "reltuples": float64(float32(t.Rows)), "relnatts": int64(len(t.Columns)),
 		})
 	}
@@ -57,12 +61,24 @@ func (c *Catalog) classRows() (rows []row) {
 
 func (c *Catalog) tableRows() (rows []row) {
 	for _, t := range c.classes {
-		rows = append(rows, row{
+		r := row{
 			"schemaname": t.schema, "tablename": t.name, "tableowner": c.Database,
 			"table_catalog": c.Database, "table_schema": t.schema, "table_name": t.name, "table_type": "BASE TABLE",
-		})
+		}
+		if t.View != "" {
+			maps.Copy(r, row{"table_type": "VIEW", "viewname": t.name, "viewowner": c.Database, "definition": t.View, "view_definition": t.View})
+		}
+		rows = append(rows, r)
 	}
 	return rows
+}
+
+func (c *Catalog) baseTableRows() []row {
+	return slices.DeleteFunc(c.tableRows(), func(r row) bool { return r["table_type"] == "VIEW" })
+}
+
+func (c *Catalog) viewRows() []row {
+	return slices.DeleteFunc(c.tableRows(), func(r row) bool { return r["table_type"] != "VIEW" })
 }
 
 func (c *Catalog) nameRows() (rows []row) {

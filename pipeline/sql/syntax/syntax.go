@@ -41,6 +41,16 @@ func Parse(text string) (*Query, error) {
 	})
 }
 
+// ParseInPlace is like Parse for a query that stands in for a part of another. All its nodes get the position of that part.
+func ParseInPlace(text string, place At) (*Query, error) {
+	return parse(text, func(p *parser) *Query {
+		p.place = &place
+		q := p.statement()
+		q.written = p.written
+		return q
+	})
+}
+
 // ParseExpression parses an expression that stands in for a part of a query. All its nodes get the position of that part.
 //
 // Errors: *Error.

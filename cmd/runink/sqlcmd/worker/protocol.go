@@ -41,6 +41,7 @@ type Table struct {
 	Name        string
 	Rows, Bytes int64
 	Schema      json.RawMessage
+	Definition  json.RawMessage `json:",omitempty"`
 }
 
 // The kinds of messages.

@@ -27,6 +27,15 @@ func (q *query) find(name string) *Table {
 	return &q.Request.Tables[i]
 }
 
+func (t *Table) info() (table.Info, error) {
+	info := table.Info{Rows: t.Rows}
+	err := json.Unmarshal(t.Schema, &info.Schema)
+	if len(t.Definition) > 0 && err == nil {
+		err = json.Unmarshal(t.Definition, &info.Definition)
+	}
+	return info, err
+}
+
 // tableURI implements compile.Query.Table.
 func (q *query) tableURI(written string) string {
 	names, isSystem := q.Candidates(strings.Split(written, "."))
@@ -50,9 +59,7 @@ func (q *query) Names(context.Context, string) (names []string, _ error) {
 // Find implements compile.TableCatalog.
 func (q *query) Find(_ context.Context, _, name string, _ int) (table.Info, error) {
 	if t := q.find(name); t != nil {
-		info := table.Info{Rows: t.Rows}
-		err := json.Unmarshal(t.Schema, &info.Schema)
-		return info, err
+		return t.info()
 	}
 	if names, isSystem := q.Candidates(strings.Split(name, ".")); isSystem && names[0] == name {
 		return table.Info{Schema: relationSchema(name), Rows: pgcatalog.EstimatedRows(name)}, nil
@@ -69,11 +76,17 @@ func (q *query) listTables() (tables []pgcatalog.Table, _ error) {
 		return nil, err
 	}
 	for _, t := range all {
-		var schema table.Schema
-		if err := json.Unmarshal(t.Schema, &schema); err != nil {
+		info, err := t.info()
+		if err != nil {
 			return nil, err
 		}
-		listed := pgcatalog.Table{Name: t.Name, Rows: t.Rows, Bytes: t.Bytes}
+		schema, listed := info.Schema, pgcatalog.Table{Name: t.Name, Rows: t.Rows, Bytes: t.Bytes}
+		switch info.Definition.Kind() {
+		case table.KindExternal: // The endpoint cannot read it.
+			continue
+		case table.KindView:
+			listed.View = info.Definition.Query
+		}
 		for _, f := range schema.Fields {
 			typ := sql.FieldType(&f, func(name string) string { return schema.Types[name] })
 			listed.Columns = append(listed.Columns, types.Member{Name: f.Name, Type: typ.Bare()})

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+)
+
+func TestLocalViews(t *testing.T) {
+	t.Setenv(clientconfig.EnvConfig, filepath.Join(t.TempDir(), "none.json"))
+	t.Chdir(t.TempDir())
+	put := func(status int, want, name, query string, flags ...string) {
+		t.Helper()
+		writeTree(t, ".", map[string]string{"view.sql": query})
+		expectCommand(t, status, want, append([]string{"table", "put", name, "--view", "view.sql", "--local"}, flags...)...)
+	}
+	query := func(want, text string, flags ...string) {
+		t.Helper()
+		expectCommand(t, exitOK, "^"+want+"$", append([]string{"sql", text, "--format", "csv"}, flags...)...)
+	}
+	expectCommand(t, exitOK, "", "sql", "FROM (VALUES (7), (NULL), (2)) v (n)", "--out", "table://numbers")
+	expectCommand(t, exitOK, `^COLUMN TYPE .* n int\d+ yes .* table's schema. n 7 -$`, "show", "table://numbers", "-n", "2")
+
+	const halves = "\ufeff-- a comment\r\nSELECT n / 2 AS half FROM numbers ORDER BY n DESC LIMIT 2;\r\n"
+	put(exitOK, "^view shop.duck has 1 column$", "shop.duck", halves)
+	put(exitOK, "", "pg", halves, "--dialect", "postgres")
+	put(exitOK, "", "both", "WITH h AS (FROM shop.duck) SELECT sum(a.half) AS total FROM h a, h b, pg WHERE pg.half = 3")
+	for _, dialect := range []string{"duckdb", "postgres"} {
+		query(`a,b 3.5,3`, "SELECT (SELECT max(half) FROM shop.duck) AS a, (SELECT max(half) FROM pg) AS b", "--dialect", dialect)
+	}
+	query("total 9 9", "FROM \"both\" UNION ALL FROM \"both\"")
+
+	writeTree(t, ".", map[string]string{"numbers.csv": "n\n100\n"})
+	query("half 3.5 1", "WITH numbers AS (SELECT 0 AS n) FROM shop.duck")
+	expectCommand(t, exitOK, `@language\("0.5"\)`, "sql", "FROM pg", "--dsl")
+	expectCommand(t, exitUsage, "requires language 0.5", "sql", "FROM pg", "--language", "0.4")
+
+	for text, want := range map[string]string{
+		"SELECT\n  nope FROM numbers": `view.sql:2:3: .*unknown column`, `SELECT total AS half FROM "both"`: "view pg reads itself",
+		"FROM read('numbers.csv')": "a view can read only tables", "SELECT ${n}": "parameter", "SELECT 1; SELECT 2": "one",
+	} {
+		put(exitUsage, want, "pg", text)
+	}
+	put(exitFailed, "table numbers exists", "numbers", "SELECT 1 AS n")
+	expectCommand(t, exitUsage, "not the URI of another system", "table", "put", "f", "--uri", "file://numbers.csv", "--local")
+	expectCommand(t, exitUsage, "view pg stores no rows", "sql", "SELECT 1 AS n", "--out", "table://pg")
+	expectCommand(t, exitUsage, "view pg stores no rows", "show", "table://pg")
+	expectCommand(t, exitUsage, "no stored versions", "sql", "FROM read('table://pg', version => 1)")
+
+	expectCommand(t, exitOK, "", "sql", "SELECT 1 AS m", "--out", "table://numbers")
+	expectCommand(t, exitUsage, `query:1:6: .*in view both: in view shop.duck: unknown column "n"`, "sql", `FROM "both"`)
+}
