@@ -29,7 +29,7 @@ class ShopTest(unittest.TestCase):
         shutil.copytree(Path(__file__).parent / "testdata" / "shop", folder, dirs_exist_ok=True)
         self.addCleanup(os.chdir, os.getcwd())
         os.chdir(folder)
-        self.session = Session(os.environ.setdefault("RUNINK_TEST_HERD", ""), None, folder, "duckdb")
+        self.session = Session(os.environ.setdefault("RUNINK_TEST_HERD", ""), None, "warehouse", "duckdb")
 
     def dbt(self, *args: str) -> str:
         """Returns the messages of the nodes that failed."""
@@ -79,3 +79,19 @@ class ShopTest(unittest.TestCase):
         self.dbt("docs", "generate", "--no-compile")
         catalog = json.loads(Path("target/catalog.json").read_text())
         self.assertEqual(catalog["nodes"]["seed.shop.regions"]["columns"]["tax"]["type"], "DECIMAL(4,3)")
+
+    def test_views(self) -> None:
+        def build(materialized: str, hook: str = "") -> str:
+            config = f"config(materialized='{materialized}', post_hook='{hook}')"
+            Path("models/half.sql").write_text("{{ " + config + " }} select n / 2 as half from raw.numbers")
+            return self.dbt("run", "--select=half")
+
+        def load(n: int) -> None:
+            self.session.write("raw.numbers", f"select {n} as n", "replace")
+
+        load(1)
+        for materialized, n, half in ("view", 3, 1.5), ("table", 5, 1.5), ("view", 7, 3.5):
+            self.assertEqual(build(materialized), "")
+            load(n)
+            self.expect("half", [(half,)])
+        self.assertIn("INSERT INTO name BY NAME", build("view", "insert into raw.numbers select 1"))

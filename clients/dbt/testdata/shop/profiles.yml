@@ -1,4 +1,4 @@
 shop:
   target: test
   outputs:
-    test: {type: runink, schema: shop, herd: "{{ env_var('RUNINK_TEST_HERD') }}", threads: 2}
+    test: {type: runink, schema: shop, herd: "{{ env_var('RUNINK_TEST_HERD') }}", directory: warehouse, threads: 2}

@@ -92,9 +92,10 @@ class RuninkAdapter(BaseAdapter):
             self.drop_relation(table)
 
     def list_relations_without_caching(self, schema_relation: BaseRelation) -> list[BaseRelation]:
+        kinds = {False: RelationType.Table, True: RelationType.View}
         return [
-            self.Relation.create(schema_relation.database, schema_relation.schema, name, type=RelationType.Table)
-            for schema, name in self._session.tables()
+            self.Relation.create(schema_relation.database, schema_relation.schema, name, type=kinds[is_view])
+            for (schema, name), is_view in self._session.tables().items()
             if schema == _key_of(schema_relation)[0]
         ]
 
@@ -134,7 +135,8 @@ class RuninkAdapter(BaseAdapter):
         names, rows = _CATALOG_COLUMNS.split(), []
         for schema in schemas:
             for table in self.list_relations_without_caching(self.Relation.create(information_schema.database, schema)):
-                owner = table.database, table.schema, table.identifier, "BASE TABLE", None, None
+                kind = "VIEW" if table.is_view else "BASE TABLE"
+                owner = table.database, table.schema, table.identifier, kind, None, None
                 for index, column in enumerate(self.get_columns_in_relation(table), 1):
                     rows.append(dict(zip(names, (*owner, column.name, index, column.dtype, None), strict=True)))
         return self._catalog_filter_table(table_from_data_flat(rows, names), used_schemas)

@@ -13,11 +13,14 @@ from dbt.adapters.events.types import SQLQuery
 from dbt.adapters.runink.session import DEFAULT_SCHEMA, Session
 from dbt_common.clients.agate_helper import table_from_data_flat
 from dbt_common.events.functions import fire_event
+from dbt_common.exceptions import DbtDatabaseError
 
 _COMMENTS = r"(?:\s|--[^\n]*\n|/\*(?:[^*]|\*(?!/))*\*/)*"
 _NAME = r'(?P<name>[\w."]+)'
 _CREATE = re.compile(rf"{_COMMENTS}create\s+(?P<temporary>temporary\s+)?table\s+{_NAME}\s+as\b", re.IGNORECASE)
 _INSERT = re.compile(rf"{_COMMENTS}insert\s+into\s+{_NAME}\s+by\s+name\b", re.IGNORECASE)
+_VIEW = re.compile(rf"{_COMMENTS}create\s+(or\s+replace\s+)?view\s+{_NAME}\s+as\b", re.IGNORECASE)
+_WRITE = re.compile(rf"{_COMMENTS}(alter|create|delete|drop|grant|insert|merge|truncate|update)\b", re.IGNORECASE)
 # dbt sends "commit" before a hook that must run outside a transaction.
 _NOTHING = re.compile(rf"{_COMMENTS}(commit\s*;?\s*)?", re.IGNORECASE)
 
@@ -69,7 +72,7 @@ class RuninkConnectionManager(BaseConnectionManager):
     def execute(
         self, sql: str, auto_begin: bool = False, fetch: bool = False, limit: int | None = None
     ) -> tuple[AdapterResponse, agate.Table]:
-        """Runs a query, CREATE TABLE AS, which replaces a table, or INSERT INTO ... BY NAME."""
+        """Runs a query, INSERT INTO ... BY NAME, or CREATE TABLE AS or CREATE VIEW AS, which replace."""
         fire_event(SQLQuery(conn_name=self.get_thread_connection().name, sql=sql))
         rows = pa.table({})
         if create := _CREATE.match(sql):
@@ -80,6 +83,13 @@ class RuninkConnectionManager(BaseConnectionManager):
                 self.session.write(name, query, "replace")
         elif insert := _INSERT.match(sql):
             self.session.write(*_split(insert), "append")
+        elif view := _VIEW.match(sql):
+            self.session.put_view(*_split(view))
+        elif write := _WRITE.match(sql):
+            raise DbtDatabaseError(
+                f"Runink does not support this {write[1].upper()} statement; write CREATE TABLE name AS query, "
+                "CREATE VIEW name AS query, or INSERT INTO name BY NAME query"
+            )
         elif not _NOTHING.fullmatch(sql):
             rows = self.session.query(sql).slice(0, limit if limit and limit > 0 else None)
         return AdapterResponse(_message="OK"), table_from_data_flat(rows.to_pylist(), rows.column_names)

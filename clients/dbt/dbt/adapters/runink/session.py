@@ -6,7 +6,8 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 
 import pyarrow as pa
@@ -22,6 +23,8 @@ class Session:
         self._herd = herd
         self._cluster_flags = [f"--herd={herd}"] + ([f"--context={context}"] if context else [])
         self._directory = Path(directory).absolute()
+        if not herd:
+            self._directory.mkdir(parents=True, exist_ok=True)
         self._dialect = dialect
         self._process: subprocess.Popen[bytes] | None = None
         # Only unit tests create temporary tables, and theirs have no rows.
@@ -36,14 +39,25 @@ class Session:
     def write(self, table: str, sql: str, mode: str, inputs: Mapping[str, pa.Table] | None = None) -> None:
         self._sql(sql, inputs or self.temporary, f"--out=table://{table}", f"--out-key=mode={mode}")
 
-    def tables(self) -> list[tuple[str, str]]:
-        """Returns the schema and the name of each table."""
+    def put_view(self, view: str, sql: str) -> None:
+        with _query_file(sql) as query:
+            flags = f"--view={query}", f"--dialect={self._dialect}"
+            self._call("table", "put", view, *flags, *(self._cluster_flags if self._herd else ["--local"]))
+
+    def tables(self) -> dict[tuple[str, str], bool]:
+        """Returns, by schema and name, whether each table is a view."""
         if self._herd:
             listing = json.loads(self._call("table", "list", "--output=json", *self._cluster_flags))
-            names = [table["name"] for table in listing.get("tables", [])]
+            described = {table["name"]: table for table in listing.get("tables", [])}
         else:
-            names = [link.name for link in self._local_path("").glob("[!.]*")]
-        return [(schema or DEFAULT_SCHEMA, name) for schema, _, name in (n.rpartition(".") for n in names)]
+            links = self._local_path("").glob("[!.]*")
+            described = {link.name: json.loads((link / ".table.json").read_bytes()) for link in links}
+        is_view = {}
+        for full_name, table in described.items():
+            schema, _, name = full_name.rpartition(".")
+            definition = table.get("definition")
+            is_view[schema or DEFAULT_SCHEMA, name] = definition is not None and not definition.get("uri")
+        return is_view
 
     def drop(self, table: str) -> None:
         if self._herd:
@@ -62,25 +76,24 @@ class Session:
         return self._directory / ".runink" / "tables" / table
 
     def _sql(self, sql: str, inputs: Mapping[str, pa.Table], *flags: str) -> bytes:
-        with tempfile.TemporaryDirectory() as folder:
-            query = Path(folder, "query.sql")
-            query.write_text(sql, encoding="utf-8")
+        with _query_file(sql) as query:
             args = ["sql", f"--file={query}", "--language=0.5", f"--dialect={self._dialect}", *flags]
             for number, (name, rows) in enumerate(inputs.items()):
-                file = os.path.join(folder, f"{number}.arrow")
+                file = str(query.with_name(f"{number}.arrow"))
                 with pa.ipc.new_stream(file, rows.schema) as writer:
                     writer.write_table(rows)
                 args.append(f"--table={name}={file}")
-            try:
-                return self._call(*args, *(self._cluster_flags if self._herd else [f"--dir={self._directory}"]))
-            except DbtDatabaseError as error:
-                raise DbtDatabaseError(error.msg.replace(str(query), "query")) from None
+            return self._call(*args, *(self._cluster_flags if self._herd else []))
 
     def _call(self, *args: str) -> bytes:
         command = os.environ.get("RUNINK_COMMAND", "runink")
         try:
             process = subprocess.Popen(
-                [command, *args], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+                [command, *args],
+                cwd=None if self._herd else self._directory,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
             )
         except OSError as error:
             raise DbtDatabaseError(f"{error}; add runink to $PATH, or set $RUNINK_COMMAND") from error
@@ -90,3 +103,15 @@ class Session:
         if process.returncode != 0:
             raise DbtDatabaseError(messages.decode(errors="replace").strip() or f"{command} was interrupted")
         return output
+
+
+@contextmanager
+def _query_file(sql: str) -> Iterator[Path]:
+    """Writes a query into a temporary folder, whose name it removes from errors."""
+    with tempfile.TemporaryDirectory() as folder:
+        query = Path(folder, "query.sql")
+        query.write_text(sql, encoding="utf-8")
+        try:
+            yield query
+        except DbtDatabaseError as error:
+            raise DbtDatabaseError(error.msg.replace(str(query), "query")) from None
