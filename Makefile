@@ -237,7 +237,7 @@ FAULTS ?= 1000
 SEED ?= $(shell date +%s)
 
 .PHONY: soak
-soak: soak-simulation soak-repairs soak-streams ## inject FAULTS faults into a three-node cluster and check for data loss; SEED sets the seed
+soak: soak-simulation soak-projects soak-repairs soak-streams ## inject FAULTS faults into a three-node cluster and check for data loss; SEED sets the seed
 	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) go test -tags cluster,$(TAGS) ./tools/e2e/processes -run '^TestProcessClusterUnderFaults$$' -v -timeout 24h
 
 SEEDS ?= 400
@@ -245,6 +245,10 @@ SEEDS ?= 400
 .PHONY: soak-simulation
 soak-simulation: ## simulate SEEDS=400 clusters under faults, with consecutive seeds from SEED
 	RUNINK_SEEDS=$(SEEDS) RUNINK_SEED=$(SEED) go test ./tools/testcluster/simulation -run '^TestSeeds$$' -count=1 -v -timeout 24h
+
+.PHONY: soak-projects
+soak-projects: ## simulate SEEDS=400 random projects under faults, and compare their tables with a rebuild
+	RUNINK_SEEDS=$(SEEDS) RUNINK_SEED=$(SEED) go test ./tools/testcluster/simulation -run '^TestProjectsUnderFaults$$' -count=1 -v -timeout 24h
 
 .PHONY: soak-repairs
 soak-repairs: ## simulate SEEDS=400 clusters under lasting faults, and carry out the repairs that doctor names

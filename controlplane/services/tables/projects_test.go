@@ -28,10 +28,10 @@ func (s *site) newProject(name string, pipelines ...pipeline) *project {
 func (p *project) request() *v1.ApplyProjectRequest {
 	req := &v1.ApplyProjectRequest{Herd: herd, Name: p.name, Revision: p.revision, Settings: &v1.ProjectSettings{Paused: p.paused}}
 	for _, x := range p.pipelines {
-		compiled := x.plan()
-		compiled.Feature = fmt.Sprint("edit ", p.edits[x.name])
+		compiled := x.Plan()
+		compiled.Feature = fmt.Sprint("edit ", p.edits[x.Name])
 		uploaded := p.Request(compiled)
-		req.Pipelines = append(req.Pipelines, &v1.ProjectPipeline{Name: x.name, BundleDigest: uploaded.BundleDigest, Inputs: uploaded.Inputs})
+		req.Pipelines = append(req.Pipelines, &v1.ProjectPipeline{Name: x.Name, BundleDigest: uploaded.BundleDigest, Inputs: uploaded.Inputs})
 	}
 	return req
 }
@@ -64,7 +64,7 @@ func (s *site) expectSchedules(want string) {
 }
 
 func follower(name string, on ...string) pipeline {
-	return pipeline{name: name, text: name, reads: on, on: on, writes: []string{name}}
+	return pipeline{Name: name, Text: name, Reads: on, On: on, Writes: []string{name}}
 }
 
 func TestApplyChangesAllSchedulesOrNone(t *testing.T) {
@@ -121,7 +121,7 @@ func TestApplyAdoptsAScheduleWithItsPartitions(t *testing.T) {
 	w.awaitStates("raw", "succeeded succeeded")
 
 	renamed := raw
-	renamed.name = "load"
+	renamed.Name = "load"
 	p := w.newProject("shop", renamed)
 	expectError(t, p.apply(), `schedule raw also writes table raw`)
 	p.pipelines[0] = raw
@@ -137,8 +137,8 @@ func TestApplyAdoptsAScheduleWithItsPartitions(t *testing.T) {
 	p.pipelines[0] = renamed
 	expectError(t, p.apply(), "breaking change in raw")
 	p.pipelines[0] = raw
-	p.pipelines[0].partitioned = &plan.Partitioning{By: plan.ByWeek, Since: firstDay}
-	expectError(t, p.apply(), "is partitioned by day, which cannot change")
+	p.pipelines[0].Partitioned = &plan.Partitioning{By: plan.ByWeek, Since: firstDay}
+	expectError(t, p.apply(), "table raw is partitioned by day on column a, but would be partitioned by week")
 	w.awaitStates("raw", "succeeded succeeded")
 }
 
@@ -162,13 +162,13 @@ func TestPauseByHandOutlivesAnApply(t *testing.T) {
 
 func TestRemovalThatWouldRepeatWorkIsBreaking(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
-	export := pipeline{name: "export", partitioned: &plan.Partitioning{By: plan.ByDay, Since: firstDay}} // It writes no table.
+	export := pipeline{Name: "export", Partitioned: &plan.Partitioning{By: plan.ByDay, Since: firstDay}} // It writes no table.
 	log := follower("log", "raw")
-	log.appends = true
+	log.Appends = true
 	p := s.newProject("shop", export, log, follower("copy", "raw"))
 	p.mustApply()
 	for i := range p.pipelines {
-		p.pipelines[i].name += "2"
+		p.pipelines[i].Name += "2"
 	}
 	expectError(t, p.apply(), "breaking change in export, log")
 	p.pipelines = nil
@@ -179,14 +179,63 @@ func TestApplyAcceptsAReaderOfANewColumn(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
 	s.replace("a", "x")
 	writer, reader := follower("a", "raw"), follower("b", "a")
-	writer.column = plan.Field{Name: "new", Type: "string"}
+	writer.Column = plan.Field{Name: "new", Type: "string"}
 	p := s.newProject("shop", writer, reader)
 	req := p.request()
-	compiled := reader.plan()
+	compiled := reader.Plan()
 	compiled.Find("from-a").TableColumns = []plan.TableColumn{{Name: "new", Type: "string"}}
 	req.Pipelines[1].BundleDigest, req.AllowBreaking = s.Request(compiled).BundleDigest, true
 	applied, err := s.schedules().ApplyProject(s.Context(), req)
 	if want := "b: table a still has its old columns"; !strings.Contains(fmt.Sprint(applied.GetWarnings()), want) {
 		t.Errorf("got %v, %v; want the warning %q", applied, err, want)
 	}
+}
+
+func TestPlanFindsChangedPartitionsAndMarks(t *testing.T) {
+	w := newWarehouse(inprocess.OneNode(t))
+	p := w.newProject("shop", w.add("raw", plan.ByDay, ""))
+	p.mustApply()
+	w.backfill("raw", 0, 0, 1)
+	w.awaitRebuild(1)
+	expect := func(want, partitioning, layout, mark string) {
+		t.Helper()
+		planned, err := w.schedules().PlanProject(w.Context(), &v1.PlanProjectRequest{Herd: herd, Name: "shop", Pipelines: []*v1.ProjectPipeline{{
+			Name: "raw", BundleDigest: inprocess.BlobDigest("edited"), Partitioning: partitioning,
+			Writes: []*v1.ProjectTable{{Name: "raw", Columns: map[string]string{"a": "string"}, Pii: map[string]string{"a": mark}, Layout: layout}},
+		}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c := planned.Changes[0]; !strings.HasPrefix(fmt.Sprint(c.Breaking, c.Details, c.Conflict), want) {
+			t.Errorf("the change is %v, want %s", c, want)
+		}
+	}
+	const daily = "partitioned by day on column a"
+	expect("false []schedule raw is partitioned by day, which cannot change", "by day in Asia/Tokyo", daily, "")
+	expect("false []table raw is "+daily+", but would be partitioned by day on column b", "by day", "partitioned by day on column b", "")
+	expect("false [marks column raw.a as PII (email)]", "by day", daily, "email")
+	p.pipelines[0].Column = email
+	p.mustApply()
+	expect("true [no longer marks column raw.a as PII]", "by day", daily, "")
+}
+
+func TestPartitionOfANewTableIsMissing(t *testing.T) {
+	w := newWarehouse(inprocess.OneNode(t))
+	p := w.newProject("shop", w.add("raw", plan.ByDay, ""))
+	p.mustApply()
+	w.run(pipeline{Column: email}) // The catalog now marks the file that raw reads, so its run gets another bundle.
+	w.backfill("raw", 0, 0, 1)
+	w.awaitRebuild(1)
+	expect := func(want string) {
+		t.Helper()
+		resp, err := w.schedules().ListPartitions(w.Context(), &v1.ListSchedulePartitionsRequest{Herd: herd, Name: "raw"})
+		if err != nil || !strings.HasPrefix(fmt.Sprint(resp.Partitions[0].Outdated, " ", resp.Partitions[0].Reason), want) {
+			t.Errorf("the partitions are %v, %v; want %s", resp, err, want)
+		}
+	}
+	w.must(w.tables().Drop(w.Context(), &v1.DropTableRequest{Herd: herd, Name: "raw"}))
+	expect("false table raw has been dropped")
+	p.pipelines[0].Writes = []string{"renamed"}
+	p.mustApply()
+	expect("true table renamed lacks the partition, which has run with an earlier version")
 }

@@ -39,36 +39,36 @@ func TestVersions(t *testing.T) {
 	}
 	expectError(t, inprocess.ErrOf(s.tables().Restore(s.Context(), &v1.RestoreTableRequest{Herd: herd, Name: "t", Version: 6})), "versions 1 to 5")
 	expectError(t, inprocess.ErrOf(s.tables().Get(s.Context(), &v1.GetTableRequest{Herd: herd, Name: "a/b"})), "invalid table name")
-	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(pipeline{reads: []string{"t"}, version: 9}.plan()))), "no version 9")
+	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(pipeline{Reads: []string{"t"}, Version: 9}.Plan()))), "no version 9")
 	expectError(t, inprocess.ErrOf(v1.NewHerdServiceClient(s.Operator()).Delete(s.Context(), &v1.DeleteHerdRequest{Name: herd})), "it has the table t")
 }
 
 func TestCommitAdvancesAllTablesOrNone(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
-	s.run(pipeline{text: "1\n", writes: []string{"t", "u"}})
-	both := pipeline{text: "2\n", writes: []string{"t", "u"}, appends: true}
-	release := s.hold(both.text)
-	late := s.Submit(both.plan())
-	s.run(pipeline{text: "3\n", writes: []string{"u"}, column: plan.Field{Name: "a", Type: "int64"}})
+	s.run(pipeline{Text: "1\n", Writes: []string{"t", "u"}})
+	both := pipeline{Text: "2\n", Writes: []string{"t", "u"}, Appends: true}
+	release := s.hold(both.Text)
+	late := s.Submit(both.Plan())
+	s.run(pipeline{Text: "3\n", Writes: []string{"u"}, Column: plan.Field{Name: "a", Type: "int64"}})
 	release()
 	const mismatch = `column "a" has type int64 in the table, but string in the rows`
 	s.expectEnd(late.Id, "failed", mismatch)
 	s.expect("t", 0, "1\n")
-	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(both.plan()))), mismatch)
+	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(both.Plan()))), mismatch)
 }
 
 func TestConcurrentWritesLoseNoRows(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
 	s.replace("t", "a\n")
 	releaseAppend, releaseRewrite := s.hold("c\n"), s.hold("x\n")
-	appending := s.Submit(pipeline{text: "c\n", writes: []string{"t"}, appends: true}.plan())
-	rewriting := s.Submit(pipeline{text: "x\n", reads: []string{"t"}, writes: []string{"t"}}.plan())
+	appending := s.Submit(pipeline{Text: "c\n", Writes: []string{"t"}, Appends: true}.Plan())
+	rewriting := s.Submit(pipeline{Text: "x\n", Reads: []string{"t"}, Writes: []string{"t"}}.Plan())
 	s.append("t", "b\n")
 	releaseAppend()
 	s.WaitSucceeded(appending.Id)
 	releaseRewrite()
 	s.expectEnd(rewriting.Id, "failed", "has read version 1, but the table is now at version 3")
-	s.run(pipeline{text: "y\n", reads: []string{"t"}, writes: []string{"t"}})
+	s.run(pipeline{Text: "y\n", Reads: []string{"t"}, Writes: []string{"t"}})
 	s.expect("t", 0, "y\na\nb\nc\n")
 }
 
@@ -79,7 +79,7 @@ func TestRunReadsOneVersion(t *testing.T) {
 	}
 	s.replace("t", "old\n")
 	release := s.hold("-")
-	reader := s.Submit(pipeline{text: "-", reads: []string{"t"}}.plan())
+	reader := s.Submit(pipeline{Text: "-", Reads: []string{"t"}}.Plan())
 	s.replace("t", "new\n")
 	expectError(t, drop(), "run "+reader.Id+" is reading")
 	release()
@@ -90,15 +90,15 @@ func TestRunReadsOneVersion(t *testing.T) {
 	if err := drop(); err != nil {
 		t.Fatal(err)
 	}
-	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(pipeline{reads: []string{"t"}}.plan()))), "table t not found")
+	expectError(t, inprocess.ErrOf(s.Runs().Submit(s.Context(), s.Request(pipeline{Reads: []string{"t"}}.Plan()))), "table t not found")
 }
 
 func TestVersionIsChosenAfterTheDependencies(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
 	release := s.hold("a\n")
-	writer := s.Submit(pipeline{text: "a\n", writes: []string{"t"}}.plan())
+	writer := s.Submit(pipeline{Text: "a\n", Writes: []string{"t"}}.Plan())
 	readAfter := func(table string) string {
-		req := s.Request(pipeline{reads: []string{table}}.plan())
+		req := s.Request(pipeline{Reads: []string{table}}.Plan())
 		req.Terms = &v1.RunTerms{Dependencies: []*v1.JobDependency{{Kind: "afterok", Run: writer.Id}}}
 		run, err := s.Runs().Submit(s.Context(), req)
 		if err != nil {
@@ -116,10 +116,10 @@ func TestVersionIsChosenAfterTheDependencies(t *testing.T) {
 
 func TestMarksReachLaterTables(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
-	s.run(pipeline{name: "load", text: "ann\n", writes: []string{"t"}, column: plan.Field{Name: "a", Type: "string", PII: "email"}})
+	s.run(pipeline{Name: "load", Text: "ann\n", Writes: []string{"t"}, Column: plan.Field{Name: "a", Type: "string", PII: "email"}})
 	s.append("t", "bob\n")
-	s.run(pipeline{name: "first", reads: []string{"t"}, writes: []string{"u"}})
-	s.run(pipeline{name: "second", reads: []string{"u"}, writes: []string{"v"}, column: plan.Field{Name: "A_", Type: "string"}})
+	s.run(pipeline{Name: "first", Reads: []string{"t"}, Writes: []string{"u"}})
+	s.run(pipeline{Name: "second", Reads: []string{"u"}, Writes: []string{"v"}, Column: plan.Field{Name: "A_", Type: "string"}})
 	for _, name := range []string{"t", "u", "v"} {
 		got, err := s.tables().Get(s.Context(), &v1.GetTableRequest{Herd: herd, Name: name})
 		if err != nil || got.Columns[0].Pii != "email" {
@@ -130,7 +130,7 @@ func TestMarksReachLaterTables(t *testing.T) {
 
 func TestOlderClusterRefusesTables(t *testing.T) {
 	c := inprocess.OneNodeAtVersion(t, 4)
-	expectError(t, inprocess.ErrOf(c.Runs().Submit(c.Context(), c.Request(pipeline{writes: []string{"t"}}.plan()))), "state version 5")
+	expectError(t, inprocess.ErrOf(c.Runs().Submit(c.Context(), c.Request(pipeline{Writes: []string{"t"}}.Plan()))), "state version 5")
 }
 
 func TestReaderPrefersTheNodeThatHoldsTheTable(t *testing.T) {
@@ -139,16 +139,16 @@ func TestReaderPrefersTheNodeThatHoldsTheTable(t *testing.T) {
 		return strings.Repeat(params["text"], 16<<20), true
 	}
 	s.replace("t", "a")
-	s.run(pipeline{reads: []string{"t"}})
+	s.run(pipeline{Reads: []string{"t"}})
 	release := s.hold("b") // This run makes w1 the busier node.
 	defer release()
-	s.WaitRunning(s.Submit(pipeline{text: "b"}.plan()).Id)
+	s.WaitRunning(s.Submit(pipeline{Text: "b"}.Plan()).Id)
 	idle := s.Worker("w2", inprocess.NewLiveSet())
 	idle.Features, idle.Work = s.agent.Features, func(context.Context, *v1.SliceAssignment) inprocess.Exit { return inprocess.Success(nil) }
 	idle.Start()
 	s.WaitReady("w2")
 	nodeOfReader := func() string {
-		id := s.Submit(pipeline{reads: []string{"t"}}.plan()).Id
+		id := s.Submit(pipeline{Reads: []string{"t"}}.Plan()).Id
 		nodeOf := func(r *v1.Run) string { return r.Regions[0].Slices[0].Node }
 		return nodeOf(s.AwaitRun(id, "was placed", func(r *v1.Run) bool { return nodeOf(r) != "" }))
 	}
@@ -165,7 +165,7 @@ func TestLineageNamesTheWritersOfWhatWasRead(t *testing.T) {
 	if _, err := s.tables().Restore(s.Context(), &v1.RestoreTableRequest{Herd: herd, Name: "t", Version: 3}); err != nil {
 		t.Fatal(err)
 	}
-	reader := s.run(pipeline{reads: []string{"t"}})
+	reader := s.run(pipeline{Reads: []string{"t"}})
 	s.replace("t", "later\n")
 	s.expectUpstream(reader.Id, first.Id, second.Id)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
+	"github.com/runink/runink/tools/testcluster/tablemodel"
 )
 
 const herd = "analytics"
@@ -99,59 +100,7 @@ func (s *site) setFailing(text string, fails bool) {
 	s.failing[text] = fails
 }
 
-// pipeline describes a plan with one slice.
-type pipeline struct {
-	name, text    string
-	reads, writes []string // without writes, the sink is a file
-	version       int
-	appends       bool
-	column        plan.Field // the default is a string named a
-	on            []string
-	partitioned   *plan.Partitioning
-}
-
-func (p pipeline) plan() *plan.Plan {
-	if p.column.Name == "" {
-		p.column = plan.Field{Name: "a", Type: "string"}
-	}
-	out := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
-	out.Version, out.Params = 5, []plan.Param{{Name: "text", Type: "string", Default: p.text}}
-	out.Schemas["row"] = plan.Schema{Name: "row", Fields: []plan.Field{p.column}}
-	if p.name != "" {
-		out.Name = p.name
-	}
-	if p.on != nil {
-		out.Schedule = &plan.Schedule{On: p.on, Missed: plan.MissedRun, Overlap: plan.OverlapWait}
-	}
-	sources, sinks := []plan.Block{out.Blocks[0]}, []plan.Block{out.Blocks[1]}
-	for _, name := range p.reads {
-		sources = append(sources, plan.Block{Name: "from-" + name, Kind: plan.KindSource, URI: plan.TableScheme + name, Format: "parquet", Out: "row", TableVersion: p.version})
-	}
-	for _, name := range p.writes {
-		sinks = append(sinks, plan.Block{Name: "to-" + name, Kind: plan.KindSink, URI: plan.TableScheme + name, Format: "parquet", In: []string{"row"}, Appends: p.appends})
-	}
-	if out.Partitioned = p.partitioned; p.partitioned != nil {
-		out.Params = append(out.Params, plan.PartitionParamDeclarations()...)
-		limitToPartition(sources[1:])
-		limitToPartition(sinks[1:])
-	}
-	out.Blocks, out.Edges, out.Slices[0].Blocks = append(sources, sinks...), nil, nil
-	for _, b := range out.Blocks {
-		out.Slices[0].Blocks = append(out.Slices[0].Blocks, b.Name)
-	}
-	for _, source := range sources {
-		for _, sink := range sinks {
-			out.Edges = append(out.Edges, plan.Edge{ID: len(out.Edges), From: source.Name, To: sink.Name, Schema: "row"})
-		}
-	}
-	return out
-}
-
-func limitToPartition(blocks []plan.Block) {
-	for i := range blocks {
-		blocks[i].Range = &plan.TimeRange{Column: "a", From: plan.ParamStart, To: plan.ParamEnd}
-	}
-}
+type pipeline = tablemodel.Pipeline
 
 func (s *site) tables() v1.TableServiceClient { return v1.NewTableServiceClient(s.Operator()) }
 
@@ -159,17 +108,17 @@ func (s *site) schedules() v1.ScheduleServiceClient { return v1.NewScheduleServi
 
 func (s *site) run(p pipeline) *v1.Run {
 	s.T.Helper()
-	return s.WaitSucceeded(s.Submit(p.plan()).Id)
+	return s.WaitSucceeded(s.Submit(p.Plan()).Id)
 }
 
 func (s *site) replace(table, text string) *v1.Run {
 	s.T.Helper()
-	return s.run(pipeline{text: text, writes: []string{table}})
+	return s.run(pipeline{Text: text, Writes: []string{table}})
 }
 
 func (s *site) append(table, text string) *v1.Run {
 	s.T.Helper()
-	return s.run(pipeline{text: text, writes: []string{table}, appends: true})
+	return s.run(pipeline{Text: text, Writes: []string{table}, Appends: true})
 }
 
 // outputOf returns what a run wrote.
@@ -185,7 +134,7 @@ func (s *site) outputOf(run *v1.Run) string {
 // expect checks the content of a version, as a run reads it.
 func (s *site) expect(table string, version int, want string) {
 	s.T.Helper()
-	if got := s.outputOf(s.run(pipeline{reads: []string{table}, version: version})); got != want {
+	if got := s.outputOf(s.run(pipeline{Reads: []string{table}, Version: version})); got != want {
 		s.T.Errorf("version %d of %s = %q, want %q", version, table, got, want)
 	}
 }

@@ -15,11 +15,11 @@ import (
 
 // derived returns a pipeline that writes its own name and the given tables to the table of that name, whenever they change.
 func derived(name string, from ...string) pipeline {
-	return pipeline{name: name, text: name + "\n", reads: from, on: from, writes: []string{name}}
+	return pipeline{Name: name, Text: name + "\n", Reads: from, On: from, Writes: []string{name}}
 }
 
 func (s *site) schedule(p pipeline) error {
-	req := s.Request(p.plan())
+	req := s.Request(p.Plan())
 	return inprocess.ErrOf(s.schedules().Put(s.Context(), &v1.PutScheduleRequest{Herd: herd, BundleDigest: req.BundleDigest, Inputs: req.Inputs}))
 }
 
@@ -106,8 +106,8 @@ func TestUnrecordedRunIsAdopted(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
 	s.mustSchedule(derived("b", "a"))
 	releaseFirst, releaseSecond, releaseReader := s.hold("1\n"), s.hold("2\n"), s.hold("b\n")
-	s.Submit(pipeline{text: "1\n", writes: []string{"a"}}.plan())
-	second := s.Submit(pipeline{text: "2\n", writes: []string{"a"}}.plan())
+	s.Submit(pipeline{Text: "1\n", Writes: []string{"a"}}.Plan())
+	second := s.Submit(pipeline{Text: "2\n", Writes: []string{"a"}}.Plan())
 	defer fault.Arm("runs.submit.committed", 1, func(string) error {
 		releaseSecond()
 		return fault.ErrInjected
@@ -143,7 +143,7 @@ func randomGraph(random *rand.Rand) *graph {
 		from := []string{names[random.IntN(len(names))], names[random.IntN(len(names))]}
 		slices.Sort(from)
 		g.derived = append(g.derived, derived(fmt.Sprint("d", i), slices.Compact(from)...))
-		names = append(names, g.derived[i].name)
+		names = append(names, g.derived[i].Name)
 	}
 	return g
 }
@@ -152,9 +152,9 @@ func randomGraph(random *rand.Rand) *graph {
 func (g *graph) rebuild() map[string]string {
 	content := map[string]string{"a0": g.loaded["a0"], "a1": g.loaded["a1"]}
 	for _, p := range g.derived {
-		content[p.name] = p.text
-		for _, name := range p.reads {
-			content[p.name] += content[name]
+		content[p.Name] = p.Text
+		for _, name := range p.Reads {
+			content[p.Name] += content[name]
 		}
 	}
 	return content
@@ -175,11 +175,11 @@ func TestRandomGraphs(t *testing.T) {
 			writes := 0
 			write := func(table string) {
 				writes++
-				p := pipeline{text: fmt.Sprintf("row %d\n", writes), writes: []string{table}, appends: random.IntN(2) == 0}
-				if s.run(p); !p.appends {
+				p := pipeline{Text: fmt.Sprintf("row %d\n", writes), Writes: []string{table}, Appends: random.IntN(2) == 0}
+				if s.run(p); !p.Appends {
 					g.loaded[table] = ""
 				}
-				g.loaded[table] += p.text
+				g.loaded[table] += p.Text
 			}
 			write("a0")
 			write("a1")
@@ -190,7 +190,7 @@ func TestRandomGraphs(t *testing.T) {
 				s.awaitReasons(nil)
 				before := map[string]int{}
 				for _, p := range g.derived {
-					before[p.name] = len(s.history(p.name))
+					before[p.Name] = len(s.history(p.Name))
 				}
 				write(fmt.Sprint("a", random.IntN(2)))
 				if random.IntN(2) == 0 {
@@ -201,10 +201,10 @@ func TestRandomGraphs(t *testing.T) {
 				s.awaitReasons(nil)
 				want := g.rebuild()
 				for _, p := range g.derived {
-					s.expect(p.name, 0, want[p.name])
-					runs, isAffected := len(s.history(p.name))-before[p.name], strings.Contains(want[p.name], fmt.Sprintf("row %d\n", writes))
+					s.expect(p.Name, 0, want[p.Name])
+					runs, isAffected := len(s.history(p.Name))-before[p.Name], strings.Contains(want[p.Name], fmt.Sprintf("row %d\n", writes))
 					if isAffected && runs != 1 || !isAffected && runs != 0 {
-						t.Errorf("%s ran %d times after write %d; it depends on that write: %t", p.name, runs, writes, isAffected)
+						t.Errorf("%s ran %d times after write %d; it depends on that write: %t", p.Name, runs, writes, isAffected)
 					}
 				}
 			}

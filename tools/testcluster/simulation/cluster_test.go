@@ -56,6 +56,7 @@ type cluster struct {
 	workers    []*workerNode
 	submitHost *node
 	divided    *dividedRuns // nil unless the test has such runs
+	world      tableWorld
 }
 
 func newCluster(t *testing.T, h *history, seed uint64) *cluster {

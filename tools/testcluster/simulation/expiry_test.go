@@ -83,21 +83,30 @@ func TestExternalCertificateIsChecked(t *testing.T) {
 }
 
 func (r *rack) switchAllOffUntil(t time.Time) {
-	r.faults++
 	r.stopServer()
 	r.stopMachine()
-	restart := repairs{r.startServer, r.startMachine}
-	for _, n := range r.controls {
-		restart = append(restart, r.switchOff(n).run)
+	r.switchNodesOffUntil(t, r.startServer, r.startMachine)
+}
+
+// switchNodesOffUntil is the cheap way to let days pass. It then starts the nodes and calls restart, in a random order.
+func (c *cluster) switchNodesOffUntil(t time.Time, restart ...func()) {
+	c.faults++
+	for _, n := range c.controls {
+		restart = append(restart, c.switchOff(n).run)
 	}
-	for _, n := range r.workers {
-		restart = append(restart, r.switchOff(n).run)
+	for _, n := range c.workers {
+		restart = append(restart, c.switchOff(n).run)
 	}
-	r.must(errors.Join(r.api.Close(), r.login.Close()))
-	r.skipped.Store(int64(time.Until(t)))
+	c.must(errors.Join(c.api.Close(), c.login.Close()))
+	c.sleepUntil(t)
+	repairs(shuffled(c.random, restart)).run()
+	c.api = c.dialAsOperator()
+}
+
+// sleepUntil must be called only while no node is on.
+func (c *cluster) sleepUntil(t time.Time) {
+	c.skipped.Store(int64(time.Until(t)))
 	time.Sleep(time.Until(t))
-	repairs(shuffled(r.random, restart)).run()
-	r.api = r.dialAsOperator()
 }
 
 func (c *cluster) reissueOperator() {

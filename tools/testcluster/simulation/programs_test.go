@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
+	"github.com/runink/runink/tools/testcluster/tablemodel"
 )
 
 // loadProgram returns what the slice runs in place of the engine or of a job's first process.
@@ -32,6 +33,9 @@ func (s *simSlice) loadProgram() (func() error, error) {
 	}
 	if first.Spec.Stream {
 		return (&counter{simSlice: s}).run, nil
+	}
+	if first.Spec.Params[tablemodel.TextParam] != "" {
+		return func() error { return s.runTables(first.Spec) }, nil
 	}
 	if first.Spec.Params[dividedParam] != "" {
 		if scaling := first.Spec.Scaling; scaling != nil && scaling.Role == slicechan.RoleWorker {
@@ -75,12 +79,17 @@ func (s *simSlice) runBatch(spec *slicechan.Spec) error {
 			return err
 		}
 	}
+	return s.finishWith(spec, s.spec.ID)
+}
+
+// finishWith writes one row to each output.
+func (s *simSlice) finishWith(spec *slicechan.Spec, row string) error {
 	done := &slicechan.Done{}
 	for _, out := range spec.Outputs {
-		if _, err := s.files[out.FD-slicechan.FirstFD].WriteString(s.spec.ID); err != nil {
+		if _, err := s.files[out.FD-slicechan.FirstFD].WriteString(row); err != nil {
 			return err
 		}
-		done.Parts = append(done.Parts, slicechan.Part{Block: out.Block, Rows: 1, Bytes: int64(len(s.spec.ID)), Digest: inprocess.BlobDigest(s.spec.ID)})
+		done.Parts = append(done.Parts, slicechan.Part{Block: out.Block, Rows: 1, Bytes: int64(len(row)), Digest: inprocess.BlobDigest(row)})
 	}
 	s.k.c.oracle.completed(s.execution)
 	return s.finish(done)
