@@ -135,3 +135,19 @@ func TestSharedGoStepRuns(t *testing.T) {
 	expectCommand(t, exitOK, "^shop.load.a: 1 row to doubled$", "run", ".", "--local")
 	expectCommand(t, exitOK, "^n 42$", "sql", "--format", "csv", "FROM doubled")
 }
+
+func TestSharedFilesAsPeopleWriteThem(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check := func(status int, want, directory, query string) {
+		t.Helper()
+		writeTree(t, ".", map[string]string{
+			"lib/money/one.sql": query,
+			"p.dsl":             "@use(" + directory + ", as=money)\nScenario: One\n\n@step(\"sql\", file=\"money/one.sql\", on_error=fail)\n\n@sink(\"-\", format=csv)",
+		})
+		expectCommand(t, status, want, "run", "p.dsl", "--local")
+	}
+	inUTF16 := "\xff\xfe" + strings.Join(strings.Split("SELECT 1 AS a\r\n", ""), "\x00") + "\x00"
+	check(exitOK, "^a 1 ", `"lib/money"`, inUTF16)
+	check(exitUsage, "this line has a no-break space", `"lib/money"`, "SELECT\n1\u00a0AS a")
+	check(exitUsage, "separate the parts of a path with /", `"lib\\money"`, "SELECT 1 AS a")
+}

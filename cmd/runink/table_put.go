@@ -98,7 +98,7 @@ func (f *tablePutFlags) definition(c *cobra.Command) (_ *table.Definition, err e
 		if err != nil {
 			return nil, errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("--view").WithHint("specify a file that contains one query")
 		}
-		d.Query = strings.TrimPrefix(string(text), "\ufeff")
+		d.Query = lang.DecodeText(text)
 	}
 	return d, errs.Join(clibase.OneOf("--dialect", f.dialect, lang.Dialects()...), errs.Wrap(c.CommandPath(), d.Check()))
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/clibase"
 )
 
 func TestLocalViews(t *testing.T) {
@@ -42,7 +43,7 @@ func TestLocalViews(t *testing.T) {
 	} {
 		put(exitUsage, want, "pg", text)
 	}
-	put(exitFailed, "table numbers exists", "numbers", "SELECT 1 AS n")
+	put(clibase.ExitConflict, "table numbers exists", "numbers", "SELECT 1 AS n")
 	expectCommand(t, exitUsage, "not the URI of another system", "table", "put", "f", "--uri", "file://numbers.csv", "--local")
 	expectCommand(t, exitUsage, "view pg stores no rows", "sql", "SELECT 1 AS n", "--out", "table://pg")
 	expectCommand(t, exitUsage, "view pg stores no rows", "show", "table://pg")

@@ -67,7 +67,11 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	}
 	steps, err := sql.Translate(x.text, b.Name, x, disabled...)
 	if e, ok := errors.AsType[*sql.Error](err); ok {
-		s.Diags.Add(lang.CodeSQL, x.pos(e.Offset), e.Width, "%s", e.Message).WithHint("%s", e.Hint)
+		at := x.pos(e.Offset)
+		d := s.Diags.Add(lang.CodeSQL, at, e.Width, "%s", e.Message).WithHint("%s", e.Hint)
+		if line, _, _ := strings.Cut(x.text[x.lineStarts[at.Line-x.start.Line]:], "\n"); strings.ContainsAny(line, "\u00a0\u202f\u2007") {
+			d.Note("this line has a no-break space, which SQL takes for a letter")
+		}
 		if e.Hint == sql.CastToNumber {
 			x.proposeDecimals()
 		}
@@ -166,7 +170,7 @@ func (x *expansion) load() bool {
 		}
 		x.text = string(text)
 	}
-	x.text, x.start = strings.TrimPrefix(x.text, "\ufeff"), plan.Pos{File: s.directories.shown(file.Value.Text), Line: 1, Col: 1}
+	x.text, x.start = lang.DecodeText([]byte(x.text)), plan.Pos{File: s.directories.shown(file.Value.Text), Line: 1, Col: 1}
 	if s.queryFiles == nil {
 		s.queryFiles = map[string][]byte{}
 	}

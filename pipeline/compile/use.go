@@ -161,6 +161,10 @@ func (p *useParser) find(u use) (_ usedDirectory, importPath string, ok bool) {
 	if dir := u.dir(p.dir, p.root); isDir(dir) {
 		return p.local(dir), "", true
 	}
+	if strings.Contains(v.Text, `\`) {
+		p.report(v, "directory %s not found", v.Text).WithHint("separate the parts of a path with /")
+		return usedDirectory{}, "", false
+	}
 	if u.isRelative() || !strings.Contains(first, ".") {
 		p.report(v, "directory %s not found", v.Text).
 			WithHint("in a project, a path starts at the directory of runink.yaml; with ./ or ../, or outside a project, it starts at the .dsl file")

@@ -12,6 +12,15 @@ import (
 // UTF-8, removes a byte order mark, replaces the no-break spaces of web pages with plain spaces, and converts
 // CR-only line endings to line feeds.
 func NormalizeSource(src []byte) string {
+	text := DecodeText(src)
+	if !strings.Contains(text, "\n") {
+		text = strings.ReplaceAll(text, "\r", "\n")
+	}
+	return strings.NewReplacer("\u00a0", " ", "\u202f", " ", "\u2007", " ").Replace(text)
+}
+
+// DecodeText removes a byte order mark, and converts the text if that mark is one of UTF-16.
+func DecodeText(src []byte) string {
 	text := string(src)
 	var order binary.ByteOrder
 	switch {
@@ -27,11 +36,7 @@ func NormalizeSource(src []byte) string {
 		}
 		text = string(utf16.Decode(units))
 	}
-	text = strings.TrimPrefix(text, "\ufeff")
-	if !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(text, "\r", "\n")
-	}
-	return strings.NewReplacer("\u00a0", " ", "\u202f", " ", "\u2007", " ").Replace(text)
+	return strings.TrimPrefix(text, "\ufeff")
 }
 
 // curlyQuoteLen returns the length in bytes of the typographic quote at the start of s, or 0 if there is none. Word

@@ -7,9 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -73,8 +71,9 @@ func Read(root string, diags *lang.Diagnostics) *File {
 		p.report(&yaml.Node{}, "%v", err)
 		return nil
 	}
-	diags.AddSource(projectroot.FileName, src)
-	f := p.parse(src)
+	text := lang.NormalizeSource(src)
+	diags.AddSource(projectroot.FileName, []byte(text))
+	f := p.parse(text)
 	if p.hasFailed {
 		return nil
 	}
@@ -85,6 +84,7 @@ func Read(root string, diags *lang.Diagnostics) *File {
 type parser struct {
 	diags     *lang.Diagnostics
 	hasFailed bool
+	merges    int
 }
 
 func (p *parser) report(at *yaml.Node, format string, args ...any) *lang.Diagnostic {
@@ -92,21 +92,10 @@ func (p *parser) report(at *yaml.Node, format string, args ...any) *lang.Diagnos
 	return p.diags.Add(lang.CodeProject, plan.Pos{File: projectroot.FileName, Line: at.Line, Col: at.Column}, len(at.Value), format, args...)
 }
 
-var syntaxError = regexp.MustCompile(`^yaml: (?:line (\d{1,9}): )?`)
-
-func (p *parser) parse(src []byte) *File {
-	var document yaml.Node
-	if err := yaml.Unmarshal(src, &document); err != nil {
-		at := &yaml.Node{}
-		if m := syntaxError.FindStringSubmatch(err.Error()); m != nil {
-			at.Line, _ = strconv.Atoi(m[1]) // Some errors have no line.
-		}
-		p.report(at, "invalid YAML: %s", syntaxError.ReplaceAllString(err.Error(), "")).WithHint("correct the syntax; put a value that contains ${…} in quotes")
+func (p *parser) parse(text string) *File {
+	top := p.document(text)
+	if top == nil {
 		return nil
-	}
-	top := &yaml.Node{Kind: yaml.MappingNode, Line: 1, Column: 1}
-	if len(document.Content) > 0 {
-		top = document.Content[0]
 	}
 	f := &File{}
 	var shared map[string]string
@@ -192,6 +181,8 @@ func (p *parser) vars(n *yaml.Node) map[string]string {
 		value, _ := p.text(e)
 		if !graph.IsIdent(e.key.Value) {
 			p.report(e.key, "invalid variable name %q", e.key.Value).WithHint("use letters, digits and _, and do not start with a digit")
+		} else if e.value.Style == 0 && strings.IndexAny(value, "“„‘«") == 0 {
+			p.report(e.value, "variable %s begins with a typographic quote", e.key.Value).WithHint(`write " instead; to keep it, put the whole value in "…"`)
 		} else if strings.ContainsAny(value, "\r\n") {
 			p.report(e.key, "variable %s has more than one line", e.key.Value).WithHint("write it on one line")
 		}
@@ -202,9 +193,9 @@ func (p *parser) vars(n *yaml.Node) map[string]string {
 
 type entry struct{ key, value *yaml.Node }
 
-const nullTag = "!!null"
+const nullTag, mergeTag = "!!null", "!!merge"
 
-// entries returns the pairs of a mapping, without repeated keys.
+// entries returns the pairs of a mapping, without repeated keys. Those of a merge key (<<) follow, unless the mapping has their keys.
 func (p *parser) entries(n *yaml.Node, what string) (all []entry) {
 	if n.Kind != yaml.MappingNode {
 		if n.Tag != nullTag {
@@ -213,14 +204,39 @@ func (p *parser) entries(n *yaml.Node, what string) (all []entry) {
 		return nil
 	}
 	isSeen := map[string]bool{}
+	var merged []entry
 	for pair := range slices.Chunk(n.Content, 2) {
 		e := entry{pair[0], cmp.Or(pair[1].Alias, pair[1])}
+		if e.key.Tag == mergeTag {
+			merged = append(merged, p.mergedEntries(e.value)...)
+			continue
+		}
 		if isSeen[e.key.Value] {
 			p.report(e.key, "duplicate key %q", e.key.Value).WithHint("remove one of them")
 			continue
 		}
 		isSeen[e.key.Value] = true
 		all = append(all, e)
+	}
+	for _, e := range merged {
+		if !isSeen[e.key.Value] {
+			isSeen[e.key.Value], all = true, append(all, e)
+		}
+	}
+	return all
+}
+
+func (p *parser) mergedEntries(value *yaml.Node) (all []entry) {
+	const maxMerges = 1000 // A mapping can merge itself.
+	if p.merges++; p.merges == maxMerges {
+		p.report(value, "the file has too many merge keys, or a mapping that merges itself").WithHint("write the keys out")
+	}
+	mappings := []*yaml.Node{value}
+	if value.Kind == yaml.SequenceNode {
+		mappings = value.Content
+	}
+	for i := 0; i < len(mappings) && p.merges < maxMerges; i++ {
+		all = append(all, p.entries(cmp.Or(mappings[i].Alias, mappings[i]), "the value of <<")...)
 	}
 	return all
 }
