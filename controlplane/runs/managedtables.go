@@ -58,7 +58,35 @@ func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptio
 		}
 		warnings = append(warnings, more...)
 	}
-	return warnings, nil
+	more, err := warnOfPartitionedSources(r, spec, p, opts.mayLackTables)
+	return append(warnings, more...), err
+}
+
+// warnOfPartitionedSources tells a partitioned run that its input is incomplete, and a schedule that it does not follow all of it.
+func warnOfPartitionedSources(r barn.Reader, spec *model.Spec, p *plan.Plan, isSchedule bool) (warnings []string, _ error) {
+	for i := range p.Blocks {
+		b := &p.Blocks[i]
+		if p.Partitioned == nil || b.Kind != plan.KindSource || b.ManagedTable() == "" || b.TableVersion != 0 {
+			continue
+		}
+		t, _, err := metastore.Find(r, metastore.Name{Herd: spec.Herd, Table: b.ManagedTable()})
+		switch {
+		case err != nil:
+			return nil, err
+		case t.Layout == nil:
+		case isSchedule && b.Range == nil && p.Schedule != nil && slices.Contains(p.Schedule.On, t.Table):
+			warnings = append(warnings, "each run reads all partitions of table "+t.Table+", but only those that overlap its own delay it, or make it run again")
+		case !isSchedule && b.Range != nil:
+			missing, err := t.FirstMissing(r, spec.Params)
+			if err != nil {
+				return nil, err
+			}
+			if missing != "" {
+				warnings = append(warnings, "table "+t.Table+" lacks partition "+missing+", so the run reads only a part of its interval")
+			}
+		}
+	}
+	return slices.Compact(warnings), nil
 }
 
 // checkMaskedRewrites keeps a herd's setting from replacing the only copy of a table's values with their masks.

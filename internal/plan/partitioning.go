@@ -91,6 +91,11 @@ func (r *TimeRange) Bounds(params map[string]string) (from, to time.Time, err er
 	return from, to, errors.Join(fromErr, toErr)
 }
 
+// PartitionBounds returns the interval of a partitioned run.
+func PartitionBounds(params map[string]string) (from, to time.Time, err error) {
+	return (&TimeRange{From: ParamStart, To: ParamEnd}).Bounds(params)
+}
+
 // Period is the interval of one partition. Names sort in the order of time.
 type Period struct {
 	Name       string

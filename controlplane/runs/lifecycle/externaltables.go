@@ -12,8 +12,7 @@ func (a *runAttempts) recordExternalWrites() error {
 		return err
 	}
 	e := metastore.Event{Time: a.now}
-	partition := plan.TimeRange{From: plan.ParamStart, To: plan.ParamEnd}
-	if from, to, err := partition.Bounds(spec.Params); err == nil && spec.Params[plan.ParamPartition] != "" {
+	if from, to, err := plan.PartitionBounds(spec.Params); err == nil && spec.Params[plan.ParamPartition] != "" {
 		e.From, e.To = from, to
 	}
 	return metastore.RecordEvent(a.tx, spec.Herd, spec.ExternalWrites, e)

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // The files of a partitioned table belong to its partitions, and not to its versions. A commit therefore reads and writes
@@ -73,6 +74,21 @@ func FindPartition(r barn.Reader, n Name, name string) (Partition, bool, error) 
 
 // Partitions returns the partitions of a table in the order of time.
 func Partitions(r barn.Reader, n Name) ([]Partition, error) { return partitions.List(r, n.key()+"/") }
+
+// FirstMissing returns the first partition of the table that overlaps that of a run and does not exist, or "".
+func (t *Table) FirstMissing(r barn.Reader, params map[string]string) (string, error) {
+	calendar, calendarErr := t.Layout.Calendar()
+	from, to, err := plan.PartitionBounds(params)
+	if err := cmp.Or(err, calendarErr); err != nil {
+		return "", errs.Wrap("read table "+t.Table, err)
+	}
+	for period := range calendar.Overlapping(from, to) {
+		if p, _, err := FindPartition(r, t.Name, period.Name); err != nil || !p.Exists() {
+			return period.Name, err
+		}
+	}
+	return "", nil
+}
 
 // Change is the latest commit to a partition.
 type Change struct {

@@ -95,6 +95,7 @@ func replaceSchedule(tx *barn.Tx, s *Schedule) error {
 			return errs.E(errs.NotFound, opPut, "%s is not stored for herd %s", d, s.Herd).WithHint("upload it first")
 		}
 	}
+	done := s.Added
 	if _, ok := tx.Get(key(s.Herd, s.Name)); ok {
 		old, err := Read(tx, opPut, s.Herd, s.Name)
 		if err != nil {
@@ -104,13 +105,15 @@ func replaceSchedule(tx *barn.Tx, s *Schedule) error {
 			return errs.E(errs.Conflict, opPut, "schedule %s belongs to project %s", s.Name, old.Project).WithHint("change it with `runink apply`")
 		}
 		updateRefs(tx, &old, artifacts.Unref)
-		s.Progress = old.Progress
+		if s.Progress = old.Progress; old.Partitioned != nil && old.state() == active && old.Times == s.Times && old.Zone == s.Zone {
+			done = old.Done // Only a schedule without partitions has submitted its due run just before.
+		}
 		if err := s.adoptPartitions(tx, &old.Definition); err != nil {
 			return err
 		}
 	}
 	updateRefs(tx, s, artifacts.Ref)
-	s.Done, s.SkipReason = s.Added, ""
+	s.Done, s.SkipReason = done, ""
 	return store(tx, s)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/iolock"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -62,7 +63,7 @@ type Manager struct {
 	wake chan struct{} // wakes Lead after a change
 
 	// mu serializes Lead's changes to schedules with those made by users.
-	mu        sync.Mutex
+	mu        iolock.Mutex
 	calendars calendarCache
 }
 
@@ -168,7 +169,8 @@ func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedR
 	}
 	sleep = maxSleep
 	isChanged, err := m.recordAllPartitions(ctx, v, all)
-	if err != nil {
+	isRecorded := err == nil
+	if !isRecorded {
 		sleep = retryAfter
 	}
 	if isChanged {
@@ -184,7 +186,7 @@ func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedR
 		nextDue, terr := m.nextTime(&s)
 		if serr = cmp.Or(serr, terr); serr != nil {
 			err, sleep = errors.Join(err, serr), min(sleep, retryAfter)
-		} else if !nextDue.IsZero() {
+		} else if !nextDue.IsZero() && (isRecorded || s.Partitioned == nil) { // A time that was not recorded is still due.
 			sleep = min(sleep, max(0, nextDue.Sub(m.cfg.Clock.Now())))
 		}
 	}

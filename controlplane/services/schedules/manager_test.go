@@ -35,6 +35,7 @@ type testEnv struct {
 	ids         map[string]*apiv1.Run
 
 	submitErr error  // the error that Submit returns
+	getErr    error  // the error that Get returns
 	authErr   error  // the error that Config.Authorize returns
 	submitted func() // called after a submission
 }
@@ -121,6 +122,9 @@ func (w *testEnv) Submit(_ context.Context, principal string, req *apiv1.SubmitR
 }
 
 func (w *testEnv) Get(_ barn.View, id string) (*apiv1.Run, error) {
+	if w.getErr != nil {
+		return nil, w.getErr
+	}
 	for _, r := range w.runs {
 		if r.Id == id {
 			return r, nil

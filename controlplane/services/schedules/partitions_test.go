@@ -1,9 +1,11 @@
 package schedules
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -72,7 +74,7 @@ func TestScheduledTimesLeaveNoGaps(t *testing.T) {
 		{"2027-03-27 06:00", "25 26"},
 		{"2027-03-28 06:00", "26 27"},
 		{"2027-03-28 23:00", ""},
-		{"2027-04-01 05:00", "28 29 30"},
+		{"2027-04-01 05:00", "27 28 29 30"}, // The first time that was missed would have repeated the 27th.
 		{"2027-04-01 06:00", "30 31"},
 	} {
 		w.setTime(step[0])
@@ -135,5 +137,80 @@ func TestDaysOfAWrongClockRunAgain(t *testing.T) {
 	for _, step := range [][2]string{{"2027-03-29 06:00", "25 26 27 28"}, {"2027-03-26 13:00", ""}, {"2027-03-28 06:00", "26 27"}} {
 		w.setTime(step[0])
 		w.expectRounds(step[1])
+	}
+}
+
+func TestLookbackOutlastsAPause(t *testing.T) {
+	w := newPartitionedEnv(t, 2)
+	w.setTime("2027-03-27 06:00")
+	w.expectRounds("25 26")
+	w.addSchedule("key:1")
+	w.expectRounds("")
+	if _, err := w.m.Pause(t.Context(), "key:1", &apiv1.PauseScheduleRequest{Herd: "shop", Name: "sales"}); err != nil {
+		t.Fatal(err)
+	}
+	w.setTime("2027-03-30 12:00")
+	if _, err := w.m.Resume(t.Context(), "key:1", &apiv1.ResumeScheduleRequest{Herd: "shop", Name: "sales"}); err != nil {
+		t.Fatal(err)
+	}
+	w.expectRounds("")
+	w.setTime("2027-03-31 06:00")
+	w.expectRounds("26 27 28 29 30")
+}
+
+func TestReplacementKeepsATimeThatHasJustCome(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	w.setTime("2027-03-27 06:01")
+	w.addSchedule("key:1")
+	w.expectRounds("25 26")
+}
+
+// Each case is from a report in which another scheduler has stopped, or has skipped or repeated a run.
+func TestHoursAcrossAChangeOfTheClocks(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	for _, c := range []struct{ times, zone, day, want string }{
+		{"0 7-8 * * *", "America/Los_Angeles", "2020-03-08", "07:00 08:00"},
+		{"0 7,9 * * *", "America/Los_Angeles", "2020-03-08", "07:00 09:00"},
+		{"15 7,8,13,19 * * *", "Europe/Brussels", "2023-10-29", "07:15 08:15 13:15 19:15"},
+		{"20 */4 * * *", "America/Los_Angeles", "2023-03-12", "00:20 04:20 08:20 12:20 16:20 20:20"},
+		{"0 */2 * * *", "America/Toronto", "2023-03-12", "00:00 03:00 04:00 06:00 08:00 10:00 12:00 14:00 16:00 18:00 20:00 22:00"},
+		{"0 19-21 * * *", "Europe/Paris", "2023-10-29", "19:00 20:00 21:00"},
+		{"0 2 * * *", "America/Chicago", "2024-03-10", "03:00"},
+		{"0 1 * * *", "America/New_York", "2024-11-03", "01:00"},
+	} {
+		days, err := plan.NewCalendar(plan.ByDay, c.zone)
+		zone, zoneErr := time.LoadLocation(c.zone)
+		day, dayErr := days.Parse(c.day)
+		if err := errors.Join(err, zoneErr, dayErr, w.m.Delete(t.Context(), "key:1", &apiv1.DeleteScheduleRequest{Herd: "shop", Name: "sales"})); err != nil {
+			t.Fatal(err)
+		}
+		const hour = "2006-01-02T15"
+		next := day.Start.Add(-2 * time.Hour)
+		w.now, w.partitioned = day.Start.Add(-time.Minute), &plan.Partitioning{By: plan.ByHour, Since: next.Format(hour)}
+		w.sched.Times, w.sched.Zone = c.times, c.zone
+		w.addSchedule("key:1")
+		var times []string
+		for w.now = w.getSchedule().Next.AsTime(); w.now.Before(day.End); w.now = w.getSchedule().Next.AsTime() {
+			times = append(times, w.now.In(zone).Format("15:04"))
+			var want []string
+			for ; !next.Add(time.Hour).After(w.now); next = next.Add(time.Hour) {
+				want = append(want, next.Format("02T15"))
+			}
+			w.expectRounds(strings.Join(want, " "))
+		}
+		if got := strings.Join(times, " "); got != c.want {
+			t.Errorf("%s in %s on %s: the times are %s, want %s", c.times, c.zone, c.day, got, c.want)
+		}
+	}
+}
+
+func TestLeaderWaitsAfterAFailureToRecordATime(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	w.setTime("2027-03-27 06:00")
+	w.startPartitions()
+	w.setTime("2027-03-28 06:00")
+	w.getErr = errs.E(errs.Unavailable, "test", "injected")
+	if sleep, _, err := w.m.processAll(t.Context()); err == nil || sleep != retryAfter {
+		t.Errorf("processAll = %v, %v; want an error, and a pause of %v", sleep, err, retryAfter)
 	}
 }

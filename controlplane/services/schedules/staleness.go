@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/calendar"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -39,11 +40,11 @@ type staleness struct {
 
 // recordPartitions records the ends of a schedule's runs, and the partitions that have become stale.
 func (m *Manager) recordPartitions(ctx context.Context, v barn.View, g *triggerGraph, s *Schedule) (isChanged bool, _ error) {
-	calendar, err := g.calendar(*s.Partitioned)
+	partitions, err := g.calendar(*s.Partitioned)
 	if err != nil {
 		return false, err
 	}
-	x := &staleness{g: g, s: s, calendar: calendar, progress: s.Progress, stale: map[string]uint64{}}
+	x := &staleness{g: g, s: s, calendar: partitions, progress: s.Progress, stale: map[string]uint64{}}
 	if s.Times != "" && s.state() == active {
 		times, err := m.calendars.get(&s.Definition)
 		if err != nil {
@@ -51,11 +52,11 @@ func (m *Manager) recordPartitions(ctx context.Context, v barn.View, g *triggerG
 		}
 		now := m.cfg.Clock.Now()
 		if x.progress.resetIfAhead(now) { // Partitions have run before they ended.
-			u := partitionUpdate{Herd: s.Herd, Name: s.Name, Progress: &x.progress, ForgetFrom: calendar.At(now).Name}
+			u := partitionUpdate{Herd: s.Herd, Name: s.Name, Progress: &x.progress, ForgetFrom: partitions.At(now).Name}
 			return true, m.propose(ctx, Principal, CmdUpdatePartitions, "", u, new(int))
 		}
 		if last := times.Last(x.progress.Done, now); !last.IsZero() {
-			x.addScheduledTime(last)
+			x.addScheduledTime(times, last)
 		}
 	}
 	ended, err := m.endedRuns(v, g, s)
@@ -79,8 +80,19 @@ func (m *Manager) recordPartitions(ctx context.Context, v barn.View, g *triggerG
 	return true, m.propose(ctx, Principal, CmdUpdatePartitions, "", u, new(int))
 }
 
-func (x *staleness) addScheduledTime(t time.Time) {
+// addScheduledTime also makes up for the first time that an outage or a pause has left out. The late data of the partitions
+// before that would otherwise never be loaded.
+func (x *staleness) addScheduledTime(times *calendar.Calendar, t time.Time) {
+	if previous := x.progress.SweepUntil; !previous.IsZero() {
+		if missed := times.Next(previous); missed.Before(t) {
+			x.addLookback(missed)
+		}
+	}
 	x.progress.Done, x.progress.SweepUntil = t, t
+	x.addLookback(t)
+}
+
+func (x *staleness) addLookback(t time.Time) {
 	p := x.calendar.At(t)
 	for range x.s.Partitioned.Lookback {
 		if p = x.calendar.Previous(p); p.Name >= x.calendar.First.Name {

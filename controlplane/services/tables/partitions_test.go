@@ -207,3 +207,31 @@ func TestUnrecordedPartitionRunIsAdopted(t *testing.T) {
 		t.Error("no response was lost")
 	}
 }
+
+func TestHoursMakeADayInItsZone(t *testing.T) {
+	w := newWarehouse(inprocess.OneNode(t))
+	hourly, daily := w.add("hourly", plan.ByHour, ""), w.add("daily", plan.ByDay, "America/New_York", "hourly")
+	hourly.Partitioned.Since, daily.Partitioned.Since = "2026-03-07T20", "2026-03-08" // That day has 23 hours.
+	w.mustSchedule(hourly, daily)
+	w.must(w.schedules().Backfill(w.Context(), &v1.BackfillRequest{Herd: herd, Name: "hourly", From: "2026-03-08T04", To: "2026-03-09T02", Parallel: 8}))
+	w.awaitReasons(map[string]string{"daily": "partitions: 1 pending"})
+	warningsOf := func(p *plan.Plan) string {
+		req := w.Request(p)
+		req.DryRun, req.Params = true, map[string]string{plan.ParamPartition: "2026-03-08"}
+		return fmt.Sprint(w.Runs().Submit(w.Context(), req))
+	}
+	if got, want := warningsOf(daily.Plan()), "table hourly lacks partition 2026-03-09T03"; !strings.Contains(got, want) {
+		t.Errorf("a run by hand gives %s, want %s", got, want)
+	}
+	w.must(w.schedules().Backfill(w.Context(), &v1.BackfillRequest{Herd: herd, Name: "hourly", From: "2026-03-09T03", To: "2026-03-09T03"}))
+	w.awaitStates("daily", "succeeded")
+	w.expectVersions("hourly=24 daily=1")
+
+	rolling := daily.Plan()
+	rolling.Find("from-hourly").Range = nil
+	req := w.Request(rolling)
+	added, err := w.schedules().Put(w.Context(), &v1.PutScheduleRequest{Herd: herd, BundleDigest: req.BundleDigest, Inputs: req.Inputs})
+	if want := "reads all partitions of table hourly"; !strings.Contains(fmt.Sprint(added.GetWarnings()), want) {
+		t.Errorf("the schedule is %v, %v; want the warning %s", added, err, want)
+	}
+}

@@ -76,6 +76,24 @@ func TestViewerCannotSelectOrFilterByMaskedValues(t *testing.T) {
 	expectRows(t, viewer, "SELECT city FROM people WHERE id = 1", "***")
 }
 
+//test:covers cmd/runink/sqlendpoint controlplane/services/queries controlplane/services/tables pipeline/compile/views.go
+func TestViewsThroughTheEndpoint(t *testing.T) {
+	s := newSite(t)
+	s.withPeople()
+	for _, view := range [][2]string{{"halves", "SELECT id / 2 AS half, line FROM shop.mailing"}, {"shop.first", "FROM halves WHERE half < 1"}} {
+		file := filepath.Join(t.TempDir(), "view.sql")
+		check(t, os.WriteFile(file, []byte(view[1]), 0o600))
+		s.run("table", "put", view[0], "--view", file, "--herd", herd)
+	}
+	viewer, runner := s.as("viewer").connect(t), s.as("runner").connect(t)
+	expectRows(t, runner, "SELECT half, line, 1 / 2 FROM shop.first", "0.5|to ann@example.org|0")
+	expectRows(t, viewer, "SELECT line, line LIKE '%ann%' FROM shop.first", "***|f")
+	expectRows(t, viewer, "SELECT viewname FROM pg_views ORDER BY 1", "first;halves")
+	expectRows(t, viewer, "SELECT count(*) FROM pg_tables WHERE tablename = 'first'", "0")
+	expectRows(t, viewer, `SELECT table_type, column_name FROM information_schema.tables JOIN information_schema.columns USING (table_name)
+		WHERE table_name = 'first' ORDER BY 2`, "VIEW|half;VIEW|line")
+}
+
 //test:covers cmd/runink/sqlendpoint controlplane/services/queries controlplane/services/forgetting
 func TestForgetInvalidatesTheCache(t *testing.T) {
 	s := newSite(t)
