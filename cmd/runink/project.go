@@ -193,14 +193,14 @@ func (o *openedProject) countBlocked() (n int) {
 
 // anyTables is withAnyTables for a project.
 func (o *openedProject) anyTables(c *cobra.Command) compile.TableCatalog {
-	return localThenClusterTables{compile.LocalTables(o.Root), clusterTables{c: c}}
+	return withFallback{localThenClusterTables{compile.LocalTables(o.Root), clusterTables{c: c}}, o.Target.Fallback}
 }
 
-// compileInCluster compiles all pipelines against the tables of the target's herd.
-func (o *openedProject) compileInCluster(c *cobra.Command, api *apiclient.Client) error {
+// compileInCluster compiles all pipelines against the tables of the target's herd, and then of fallback, which may be empty.
+func (o *openedProject) compileInCluster(c *cobra.Command, api *apiclient.Client, fallback string) error {
 	limit := sync.OnceValues(func() (int, error) { return planLimitOf(api)(c.Context()) })
 	ctx := withPlanLimit(c, func(context.Context) (int, error) { return limit() })
-	err := o.Compile(ctx, o.Pipelines, project.Options{ForCluster: true, ChecksWrites: true, Existing: herdTables{clusterTables{c: c}, api}})
+	err := o.Compile(ctx, o.Pipelines, project.Options{ForCluster: true, ChecksWrites: true, Existing: withFallback{herdTables{clusterTables{c: c}, api}, fallback}})
 	for _, x := range o.Pipelines {
 		if x.Result != nil && x.Result.LocalOnly() {
 			o.Report(x, x.Pos, 1, "the pipeline uses standard input or output, which a cluster does not have").

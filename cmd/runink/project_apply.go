@@ -76,7 +76,7 @@ func openDeployment(c *cobra.Command, dir string, archs []string) (*deployment, 
 	}
 	d.current, err = d.schedules().GetProject(c.Context(), &v1.GetProjectRequest{Herd: o.Target.Herd, Name: o.Name})
 	if err == nil {
-		err = o.compileInCluster(c, d.api)
+		err = o.compileInCluster(c, d.api, "")
 	}
 	if err != nil {
 		d.api.Close()

@@ -38,14 +38,16 @@ func newProjectRunner(c *cobra.Command, o *openedProject, f runFlags) (_ project
 	}
 	deployed, err := v1.NewScheduleServiceClient(api).List(c.Context(), &v1.ListSchedulesRequest{Herd: o.Target.Herd})
 	if err == nil {
-		err = o.compileInCluster(c, api)
+		err = o.compileInCluster(c, api, o.Target.Fallback)
 	}
 	if err != nil {
 		api.Close()
 		return nil, nil, err
 	}
 	f.herd = o.Target.Herd
-	return &clusterRunner{c: c, api: api, flags: f, schedules: deployed.Schedules, isWritten: map[string]bool{}}, func() { api.Close() }, nil
+	return &clusterRunner{
+		c: c, api: api, flags: f, schedules: deployed.Schedules, isWritten: map[string]bool{}, fallback: o.Target.Fallback, tables: herdTables{clusterTables{c: c}, api},
+	}, func() { api.Close() }, nil
 }
 
 // localRunner runs pipelines on this machine, with the tables in the project's directory.
@@ -92,10 +94,15 @@ type clusterRunner struct {
 	flags     runFlags
 	schedules []*v1.Schedule
 	isWritten map[string]bool // by table, for the pipelines that have been prepared
+	fallback  string
+	tables    herdTables
 }
 
 func (r *clusterRunner) prepare(x *project.Pipeline, first map[string]string) (runOnce, error) {
 	p := x.Plan()
+	if err := r.useFallback(p); err != nil {
+		return nil, err
+	}
 	r.warnOfSecondRun(p)
 	request, err := r.upload(x, first)
 	if err != nil {

@@ -147,7 +147,7 @@ func TestSharedFilesAsPeopleWriteThem(t *testing.T) {
 		expectCommand(t, status, want, "run", "p.dsl", "--local")
 	}
 	inUTF16 := "\xff\xfe" + strings.Join(strings.Split("SELECT 1 AS a\r\n", ""), "\x00") + "\x00"
-	check(exitOK, "^a 1 ", `"lib/money"`, inUTF16)
+	check(exitOK, "stdout 1 4 ", `"lib/money"`, inUTF16)
 	check(exitUsage, "this line has a no-break space", `"lib/money"`, "SELECT\n1\u00a0AS a")
 	check(exitUsage, "separate the parts of a path with /", `"lib\\money"`, "SELECT 1 AS a")
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 )
 
@@ -62,7 +64,9 @@ func (t clusterTables) Names(ctx context.Context, herd string) (names []string, 
 }
 
 func (t clusterTables) Find(ctx context.Context, herd, name string, version int) (info table.Info, err error) {
-	if herd = cmp.Or(herd, t.herd); herd == "" {
+	reader := cmp.Or(herd, t.herd)
+	isQualified := strings.Count(name, ".") == 2
+	if herd, name = plan.SplitHerd(name, reader); herd == "" {
 		return info, errs.E(errs.NotFound, "", "the herd of table %s is unknown", name).WithHint("add --herd NAME")
 	}
 	err = t.call(ctx, func(ctx context.Context, cl v1.TableServiceClient) error {
@@ -71,6 +75,10 @@ func (t clusterTables) Find(ctx context.Context, herd, name string, version int)
 			return table.NotFound(name, "herd "+herd)
 		} else if err != nil {
 			return err
+		}
+		if d := definitionOf(found); d != nil && isQualified {
+			return errs.E(errs.Unimplemented, "", "%s %s of herd %s can be read only there, and without the herd in its name", d.Kind(), name, herd).
+				WithHint("read its tables instead")
 		}
 		info.Rows, info.Definition = found.Rows, definitionOf(found)
 		return json.Unmarshal(found.Schema, &info.Schema)

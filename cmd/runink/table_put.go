@@ -13,6 +13,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/clibase"
+	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/compile"
@@ -63,6 +64,9 @@ func (f *tablePutFlags) put(c *cobra.Command, arg string) error {
 	schema, r, err := compile.Define(ctx, ".", name, f.view, d)
 	if _, err := clibase.ReportDiagnostics(r, err, c.ErrOrStderr(), ""); err != nil {
 		return err
+	}
+	if d.Kind() == table.KindExternal {
+		d.Dataset = dataset.Ports(r.Plans[0], nil)[0].URI
 	}
 	if f.isLocal {
 		err = tabledir.In(".").Define(name, d, schema)

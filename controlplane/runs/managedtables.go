@@ -69,7 +69,7 @@ func warnOfPartitionedSources(r barn.Reader, spec *model.Spec, p *plan.Plan, isS
 		if p.Partitioned == nil || b.Kind != plan.KindSource || b.ManagedTable() == "" || b.TableVersion != 0 {
 			continue
 		}
-		t, _, err := metastore.Find(r, metastore.Name{Herd: spec.Herd, Table: b.ManagedTable()})
+		t, _, err := metastore.Find(r, metastore.NameIn(spec.Herd, b.ManagedTable()))
 		switch {
 		case err != nil:
 			return nil, err
@@ -87,6 +87,27 @@ func warnOfPartitionedSources(r barn.Reader, spec *model.Spec, p *plan.Plan, isS
 		}
 	}
 	return slices.Compact(warnings), nil
+}
+
+// checkOtherHerds refuses a plan that reads the tables of a herd in which its submitter could not run it.
+func (m *Manager) checkOtherHerds(r barn.Reader, herd string, p *plan.Plan, opts submitOptions) error {
+	const op = "submit run"
+	for _, source := range p.ManagedTables(plan.KindSource) {
+		n, masks := metastore.NameIn(herd, source), m.cfg.Directory.Masks
+		switch {
+		case n.Table == source:
+		case n.Herd == herd && slices.Contains(p.ManagedTables(plan.KindSink), n.Table): // table.Rewrites would miss it.
+			return errs.E(errs.Invalid, op, "the pipeline reads and writes table %s under two names", n.Table).WithHint("remove the herd from the name")
+		case n.Herd == herd:
+		case opts.mayRunIn == nil:
+			return errs.E(errs.Denied, op, "a schedule cannot read the tables of another herd, such as %s", source).WithHint("deploy the pipeline in herd %s", n.Herd)
+		case !opts.mayRunIn(n.Herd):
+			return errs.E(errs.Denied, op, "reading table %s requires the runner role in herd %s", source, n.Herd).WithHint("an API key has a role in only one herd, so log in as a user")
+		case masks != nil && masks(r, n.Herd) && !masks(r, herd):
+			return errs.E(errs.Denied, op, "herd %s masks personal data in all sinks, but herd %s does not", n.Herd, herd).WithHint("ask an admin to run `runink herd mask %s on`", herd)
+		}
+	}
+	return nil
 }
 
 // checkMaskedRewrites keeps a herd's setting from replacing the only copy of a table's values with their masks.
@@ -114,7 +135,7 @@ func addTableMarks(r barn.Reader, spec *model.Spec, p *plan.Plan, kind plan.Bloc
 		if i := slices.IndexFunc(spec.TableReads, func(read model.TableRead) bool { return read.Block == b.Name }); i >= 0 {
 			version = spec.TableReads[i].Version
 		}
-		stored, err := metastore.Marks(r, metastore.Name{Herd: spec.Herd, Table: b.ManagedTable()}, version)
+		stored, err := metastore.Marks(r, metastore.NameIn(spec.Herd, b.ManagedTable()), version)
 		if err != nil {
 			return err
 		}
@@ -147,7 +168,7 @@ func (m *Manager) TableFiles(r barn.Reader, node, run, block string) ([]metastor
 		return nil, denied
 	}
 	read := spec.TableReads[i]
-	t, err := metastore.Read(r, metastore.Name{Herd: spec.Herd, Table: read.Table})
+	t, err := metastore.Read(r, metastore.NameIn(spec.Herd, read.Table))
 	if err != nil {
 		return nil, err
 	}
@@ -161,6 +182,6 @@ func (m *Manager) TableFiles(r barn.Reader, node, run, block string) ([]metastor
 // readsTableFile reports whether a blob belongs to a table that a slice reads.
 func readsTableFile(r barn.Reader, spec *model.Spec, sl *model.SliceSpec, digest string) bool {
 	return slices.ContainsFunc(spec.TableReads, func(read model.TableRead) bool {
-		return slices.Contains(sl.Sources, read.Block) && metastore.Name{Herd: spec.Herd, Table: read.Table}.HasFile(r, digest)
+		return slices.Contains(sl.Sources, read.Block) && metastore.NameIn(spec.Herd, read.Table).HasFile(r, digest)
 	})
 }

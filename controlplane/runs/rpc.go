@@ -36,6 +36,11 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	return m.submit(ctx, principal, req, submitOptions{})
 }
 
+// SubmitAcrossHerds is like Submit, but the run may read the tables of the herds for which mayRunIn returns true.
+func (m *Manager) SubmitAcrossHerds(ctx context.Context, principal string, req *apiv1.SubmitRunRequest, mayRunIn func(herd string) bool) (*apiv1.Run, error) {
+	return m.submit(ctx, principal, req, submitOptions{mayRunIn: mayRunIn})
+}
+
 // CheckScheduled is a dry run of Submit for a schedule. The tables that the pipeline reads need not exist yet. Those
 // in the sorted list rewritten may also have other columns, because their writers have yet to run.
 func (m *Manager) CheckScheduled(ctx context.Context, principal string, req *apiv1.SubmitRunRequest, rewritten ...string) (*apiv1.Run, error) {
@@ -45,8 +50,9 @@ func (m *Manager) CheckScheduled(ctx context.Context, principal string, req *api
 
 // submitOptions holds the options that only the control plane's own submissions can set.
 type submitOptions struct {
-	copies      map[string]int32 // passed to plan.Plan.Scaled
-	releaseOnly bool             // see checkpoint.Start
+	copies      map[string]int32       // passed to plan.Plan.Scaled
+	releaseOnly bool                   // see checkpoint.Start
+	mayRunIn    func(herd string) bool // see SubmitAcrossHerds
 
 	// See CheckScheduled.
 	mayLackTables bool
@@ -80,6 +86,9 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	}
 	p, err := m.planToRun(ctx, req, opts)
 	if err != nil {
+		return nil, err
+	}
+	if err := m.checkOtherHerds(v, req.Herd, p.built, opts); err != nil {
 		return nil, err
 	}
 	effective, err := m.effectivePlan(ctx, req.BundleDigest, p)

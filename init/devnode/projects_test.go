@@ -43,6 +43,13 @@ func TestTaxiProject(t *testing.T) {
 	m.expect(`RUN BY 5 \S+ \S+ overwrite 2026-03-09 `, "table", "history", "trips_by_week")
 
 	m.runCLI("herd", "put", "prod")
-	m.expect("^taxi.load.trips: 2 partitions, 6 rows to trips taxi.marts.weekly: 2 partitions, 6 rows to trips_by_week taxi.marts.tips: 0 rows to tips exit status 0",
+	m.expect("^taxi.load.trips: 2 partitions, 6 rows to trips warning: table trips lacks partition 2026-03-02, .* taxi.marts.weekly: 2 partitions, 6 rows to trips_by_week taxi.marts.tips: 0 rows to tips exit status 0",
 		"run", m.dir, "--select", "trips+", "--from", "2026-03-08", "--to", "2026-03-09", "--target", "prod")
+
+	m.runCLI("herd", "put", "my-lab")
+	m.write("runink.yaml", "name: taxi\nvars: {zone: America/New_York, min_trips: 1}\ntargets: {lab: {herd: my-lab, fallback: dev}}\n")
+	m.expect("^taxi.marts.tips reads table trips_by_week from herd dev taxi.marts.tips: 3 rows to tips exit status 0", "run", m.dir, "--select", "tips")
+	m.expect(`n 0 exit status 0`, "sql", "--herd", "prod", "--format", "csv", `SELECT count(*) AS n FROM (FROM "my-lab".public.tips EXCEPT FROM dev.public.tips)`)
+	m.runCLI("herd", "mask", "dev", "on")
+	m.expect("herd dev masks personal data.*status [^0]", "sql", "--herd", "prod", "FROM dev.public.tips")
 }

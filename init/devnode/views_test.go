@@ -47,3 +47,20 @@ func TestViewsAndNewColumns(t *testing.T) {
 	m.eventually("the rejection of the reader", func() bool { return strings.Contains(m.runCLI("schedule", "list"), "definition of loud") })
 	m.interrupt()
 }
+
+//test:covers controlplane/runs/metastore controlplane/runs/lifecycle/externaltables.go controlplane/services/schedules pipeline/compile/views.go
+func TestPublicationStartsTheReadersOfAnExternalTable(t *testing.T) {
+	m := newTeam(t, "CREATE TABLE sales (sold timestamptz, amount bigint)")
+	m.expect("external table raw.sales has 2 columns exit status 0", "table", "put", "raw.sales", "--uri", m.database, "--key", "table=sales", "--secret", "db", "--herd", "dev")
+	const daily, toSales = `@language("0.5") @partitioned(by=day, since="2026-03-02")`, "@sink(DB, table=sales, mode=overwrite, time=sold)"
+	const day = "SELECT ${start} AS sold, sum(amount)::BIGINT AS amount FROM raw.sales WHERE sold >= ${start} AND sold < ${end}"
+	m.expect("start each other forever.*status [^0]", "schedule", "add", m.pipeline("loop.dsl", daily+" @schedule(on=[raw.sales])", sqlStep(day), toSales))
+	m.expect("status 0", "schedule", "add", m.pipeline("totals.dsl", daily+" @schedule(on=[raw.sales])", sqlStep(day), `@sink("table://totals", mode=overwrite, time=sold)`))
+	m.finish("submitted", m.pipeline("load.dsl", daily, sqlStep("SELECT ${start} AS sold, n::BIGINT AS amount FROM (VALUES (3), (4)) v (n)"), toSales), "--param", "partition=2026-03-05")
+	if t.Failed() {
+		return
+	}
+	m.eventually("the totals", func() bool { return strings.Contains(m.runCLI("table", "list"), "totals") })
+	m.expect(`^run \w+ day,amount 2026-03-05,7 exit status 0`, "sql", "--herd", "dev", "--format", "csv", "SELECT sold::DATE AS day, amount FROM totals")
+	m.interrupt()
+}

@@ -38,6 +38,37 @@ func ParseTableName(text string) (string, error) {
 	return strings.TrimPrefix(strings.ToLower(text), defaultSchema+"."), nil
 }
 
+// ParseSourceTable is like ParseTableName, but also accepts HERD.SCHEMA.TABLE, whose canonical form has all three parts. Only
+// a source can name a herd.
+func ParseSourceTable(text string) (string, error) {
+	if strings.Count(text, ".") != 2 {
+		return ParseTableName(text)
+	}
+	herd, rest, _ := strings.Cut(strings.ToLower(text), ".")
+	name, err := ParseTableName(rest)
+	if err != nil || !isTableNamePart("_"+strings.ReplaceAll(herd, "-", "")) || strings.Trim(herd, "-") == "" {
+		return "", fmt.Errorf("invalid table name %.130q", text)
+	}
+	return InHerd(herd, name), nil
+}
+
+// InHerd returns the name under which other herds read a table.
+func InHerd(herd, table string) string {
+	if !strings.Contains(table, ".") {
+		table = defaultSchema + "." + table
+	}
+	return herd + "." + table
+}
+
+// SplitHerd returns the herd and the table that a result of ParseSourceTable means to a reader in a herd.
+func SplitHerd(name, reader string) (herd, table string) {
+	if strings.Count(name, ".") != 2 {
+		return reader, name
+	}
+	herd, table, _ = strings.Cut(name, ".")
+	return herd, strings.TrimPrefix(table, defaultSchema+".")
+}
+
 // TableNameHint is the hint to show with an error from ParseTableName.
 const TableNameHint = "write TABLE or SCHEMA.TABLE; each part has at most 63 letters, digits and _, and does not start with a digit"
 
@@ -95,6 +126,9 @@ func (p *Plan) validateManagedTables() error {
 			return fmt.Errorf("two sinks write table %s", name)
 		case b.Kind == KindSink:
 			written = append(written, name)
+		}
+		if canonical, err := ParseSourceTable(name); err == nil && canonical == name && b.Kind == KindSource {
+			_, name = SplitHerd(name, "")
 		}
 		names = append(names, name)
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	datasets "github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/parquet"
@@ -14,7 +13,7 @@ import (
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// Define checks a view or an external table that is to be among the tables of dir, sets its Reads and Dataset, and returns its columns. file
+// Define checks a view or an external table that is to be among the tables of dir, sets its Reads, and returns its columns. file
 // names the query in messages. The other results count only if the Result has no errors.
 func Define(ctx context.Context, dir, name, file string, d *table.Definition) (schema table.Schema, _ *Result, _ error) {
 	dir, err := filepath.Abs(dir)
@@ -41,8 +40,6 @@ func Define(ctx context.Context, dir, name, file string, d *table.Definition) (s
 	p := r.Plans[0]
 	if d.Kind() == table.KindView {
 		d.Reads, err = namesIn(d.Query, p)
-	} else {
-		d.Dataset = datasets.Ports(p, nil)[0].URI
 	}
 	return table.SchemaOf(p, p.Find(QuerySink), nil), r, err
 }

@@ -27,10 +27,22 @@ func managedTableKeys(kind plan.BlockKind) []string {
 	return []string{"name", "from", "when", "on_error", "mask", "mode", "time"}
 }
 
+// parseTableName omits the pipeline's own herd, so that one table has one name.
+func (s *scenario) parseTableName(text string) (string, error) {
+	name, err := plan.ParseSourceTable(text)
+	if herd, own := plan.SplitHerd(name, s.herd); herd == s.herd {
+		return own, err
+	}
+	return name, err
+}
+
 // resolveManagedTable parses the URI and the keys of a block that reads or writes a managed table.
 func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError func(string, ...any) *lang.Diagnostic) {
-	name, err := plan.ParseTableName(location)
-	switch {
+	name, err := s.parseTableName(location)
+	switch herd, _ := plan.SplitHerd(name, ""); {
+	case herd != "" && b.Kind != plan.KindSource:
+		uriError("a pipeline can write only the tables of its own herd").WithHint("remove %q from the name", herd+".")
+		return
 	case b.Kind == plan.KindDLQ:
 		uriError("rejected rows can only be written to files").WithHint(`use a file:// URI that ends in .jsonl, or a @sink with from="BLOCK.rejected"`)
 		return
@@ -144,7 +156,7 @@ func WriteEmptyFile(file io.Writer, schema table.Schema) error {
 
 // managedTableNamed returns the URI of the managed table that a name in a query refers to, or "".
 func (x *expansion) managedTableNamed(text string, at int) (uri string, _ error) {
-	name, err := plan.ParseTableName(text)
+	name, err := x.s.parseTableName(text)
 	if err != nil || x.s.Stream != nil {
 		return "", nil
 	}

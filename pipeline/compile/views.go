@@ -18,7 +18,7 @@ import (
 func (x *expansion) definedTable(uri string, at int) (*logical.Table, error) {
 	s := x.s
 	text, isTable := strings.CutPrefix(uri, plan.TableScheme)
-	name, err := plan.ParseTableName(text)
+	name, err := s.parseTableName(text)
 	if !isTable || err != nil || s.Stream != nil || name == plan.AnnotationsTable {
 		return nil, nil // The source reports any error.
 	}

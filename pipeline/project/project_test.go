@@ -90,10 +90,10 @@ func TestErrors(t *testing.T) {
 		want  []string // the start of each error
 	}{
 		"every key of runink.yaml": {
-			files{"runink.yaml": "name: My Shop\ntarget: {}\ntargets:\n  dev: {herd: [a], fallback: prod, schedules: off, vars: {a-b: 1}}\n  dev: {}\n  prod: {hert: x}\n"},
+			files{"runink.yaml": "name: My Shop\ntarget: {}\ntargets:\n  dev: {herd: [a], fallback: Prod, schedules: off, vars: {a-b: 1}}\n  dev: {}\n  prod: {hert: x}\n"},
 			[]string{
 				`runink.yaml:1:7 invalid project name`, `runink.yaml:2:1 unknown key "target"`, "runink.yaml:4:9 herd needs a single value",
-				"runink.yaml:4:20 not implemented yet: fallback", "runink.yaml:4:47 schedules must be", "runink.yaml:4:59 invalid variable name",
+				"runink.yaml:4:30 invalid herd name", "runink.yaml:4:47 schedules must be", "runink.yaml:4:59 invalid variable name",
 				"runink.yaml:5:3 duplicate key", "runink.yaml:6:3 target prod lacks the variable a-b", `runink.yaml:6:10 unknown key "hert"`,
 			},
 		},

@@ -52,7 +52,7 @@ func (w *Write) Check(r barn.Reader, herd string) (warnings []string, err error)
 		warnings = append(warnings, fmt.Sprintf("table %s has %d of at most %d files; %s", t.Table, t.Size.Files, MaxFiles, compactionHint(t.Name)))
 	}
 	if _, err = w.appendedSchema(&t); err != nil {
-		return nil, err
+		return warnings, err
 	}
 	for _, column := range t.Schema.Omitted(w.Schema) {
 		warnings = append(warnings, fmt.Sprintf("the rows have no column %q, so it is null in this partition of table %s", column, t.Table))

@@ -13,7 +13,7 @@ import (
 // A table records from which columns of other tables its own derive, at any distance. A mark that is added later thereby reaches
 // the copies although the runs that made them, or the tables in between, are gone.
 
-// Column is a column of a table in the same herd. Its name is normalized as by plan.NormalizeName.
+// Column is a column of a table, which has the name that a source would use. Its own name is normalized as by plan.NormalizeName.
 type Column struct {
 	Table string `json:"t"`
 	Name  string `json:"c"`
@@ -24,7 +24,7 @@ type Origins map[string][]Column
 
 // derivation holds the origins of a table's latest version, and the further ones that a restore can bring back.
 type derivation struct {
-	Table   string  `json:"table"`
+	Name
 	Latest  Origins `json:"latest,omitempty"`
 	Earlier Origins `json:"earlier,omitempty"`
 }
@@ -87,7 +87,7 @@ func (o Origins) Marks(marksOf func(table string) ([]plan.Field, error)) (inheri
 }
 
 func (o Origins) currentMarks(r barn.Reader, herd string) ([]plan.Field, error) {
-	return o.Marks(func(table string) ([]plan.Field, error) { return Marks(r, Name{herd, table}, 0) })
+	return o.Marks(func(table string) ([]plan.Field, error) { return Marks(r, NameIn(herd, table), 0) })
 }
 
 // resolve adds the origins of the origins, and returns the marks that the direct ones have now. The distant ones have passed
@@ -97,7 +97,7 @@ func (o Origins) resolve(r barn.Reader, herd string) (all Origins, inherited []p
 	for column, direct := range o {
 		for _, from := range direct {
 			if _, isKnown := upstream[from.Table]; !isKnown {
-				if upstream[from.Table], err = OriginsOf(r, Name{herd, from.Table}); err != nil {
+				if upstream[from.Table], err = originsSeenFrom(r, herd, from.Table); err != nil {
 					return nil, nil, err
 				}
 			}
@@ -106,6 +106,22 @@ func (o Origins) resolve(r barn.Reader, herd string) (all Origins, inherited []p
 	}
 	inherited, err = o.currentMarks(r, herd)
 	return all, inherited, err
+}
+
+// originsSeenFrom returns the origins of a table under the names that they have in the herd of its reader.
+func originsSeenFrom(r barn.Reader, reader, source string) (Origins, error) {
+	n := NameIn(reader, source)
+	o, err := OriginsOf(r, n)
+	for _, columns := range o {
+		for i, c := range columns {
+			if from := NameIn(n.Herd, c.Table); from.Herd != reader {
+				columns[i].Table = plan.InHerd(from.Herd, from.Table)
+			} else {
+				columns[i].Table = from.Table
+			}
+		}
+	}
+	return o, err
 }
 
 // OriginsOf returns the origins of a table's latest version.
@@ -126,7 +142,7 @@ func (n Name) recordOrigins(tx *barn.Tx, o Origins, replacesRows bool) error {
 	if replacesRows {
 		d.Earlier = union(d.Earlier, d.Latest)
 	}
-	return derivations.Put(tx, n.key(), derivation{n.Table, o, d.Earlier})
+	return derivations.Put(tx, n.key(), derivation{n, o, d.Earlier})
 }
 
 // restoreOrigins assumes that any earlier version comes back, and returns the marks that its columns inherit.
@@ -173,19 +189,19 @@ func (n Name) spreadMarks(tx *barn.Tx, before table.Schema, marks []plan.Field) 
 	if len(added) == 0 {
 		return nil
 	}
-	all, err := derivations.List(tx, n.Herd+"/")
+	all, err := derivations.List(tx, "")
 	if err != nil {
 		return err
 	}
 	for _, d := range all {
 		inherited, err := d.Latest.Marks(func(table string) ([]plan.Field, error) {
-			if table != n.Table {
+			if NameIn(d.Herd, table) != n {
 				return nil, nil
 			}
 			return added, nil
 		})
 		if err == nil && len(inherited) > 0 {
-			_, err = Name{n.Herd, d.Table}.mark(tx, inherited)
+			_, err = d.mark(tx, inherited)
 		}
 		if err != nil {
 			return err

@@ -44,7 +44,7 @@ func CheckUnread(r barn.Reader, op string, n Name) error {
 // Errors: NotFound; Invalid if a source names a version that does not exist, or was compiled with other columns.
 func Resolve(r barn.Reader, run *model.Spec) (reads []model.TableRead, bytes int64, _ error) {
 	for _, read := range run.TableReads {
-		t, err := Read(r, Name{run.Herd, read.Table})
+		t, err := Read(r, NameIn(run.Herd, read.Table))
 		if err := cmp.Or(err, t.Definition.CheckStored("", t.Table)); err != nil {
 			return nil, 0, errs.Wrap("source "+read.Block, err)
 		}
@@ -73,7 +73,7 @@ func Pin(tx *barn.Tx, run *model.Spec) error {
 	}
 	run.TableReads = reads
 	for _, read := range reads {
-		prefix, own := Name{run.Herd, read.Table}.key()+"/", pin{run.ID, read.Version, read.Version}
+		prefix, own := NameIn(run.Herd, read.Table).key()+"/", pin{run.ID, read.Version, read.Version}
 		all, err := pins.List(tx, prefix)
 		if err != nil {
 			return err

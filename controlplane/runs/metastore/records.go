@@ -26,6 +26,12 @@ type Name struct {
 	Table string `json:"table"`
 }
 
+// NameIn returns the table that a source names in a herd.
+func NameIn(reader, source string) Name {
+	herd, name := plan.SplitHerd(source, reader)
+	return Name{herd, name}
+}
+
 func (n Name) key() string                  { return n.Herd + "/" + n.Table }
 func (n Name) versionKey(number int) string { return fmt.Sprintf("%s/%010d", n.key(), number) }
 

@@ -31,7 +31,7 @@ func wholeTablesOf(r barn.Reader, spec *model.Spec, sl *model.SliceSpec, yield f
 		if read.Range != nil || !slices.Contains(sl.Sources, read.Block) {
 			continue
 		}
-		t, _, err := metastore.Find(r, metastore.Name{Herd: spec.Herd, Table: read.Table})
+		t, _, err := metastore.Find(r, metastore.NameIn(spec.Herd, read.Table))
 		if err != nil {
 			return err
 		}

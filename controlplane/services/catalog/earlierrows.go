@@ -1,10 +1,13 @@
 package catalog
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/plan"
 )
@@ -30,7 +33,7 @@ func (u *datasetUse) includeEarlierRows(r barn.Reader, pending []datasetUse) err
 		return nil
 	}
 	last, marks, err := earlierRows(r, u.Herd, u.URI, pending)
-	if err != nil {
+	if err := cmp.Or(err, u.includeAddedColumns(r)); err != nil {
 		return err
 	}
 	u.Masked = u.Masked && !slices.ContainsFunc(last.Fields, func(f plan.Field) bool {
@@ -46,6 +49,21 @@ func (u *datasetUse) includeEarlierRows(r barn.Reader, pending []datasetUse) err
 		}
 	}
 	return nil
+}
+
+// includeAddedColumns adds those columns of a partitioned table that only other partitions have.
+func (u *datasetUse) includeAddedColumns(r barn.Reader) error {
+	name, isTable := strings.CutPrefix(u.URI, plan.TableScheme)
+	if !isTable || len(u.Fields) == 0 {
+		return nil
+	}
+	t, _, err := metastore.Find(r, metastore.Name{Herd: u.Herd, Table: name})
+	for _, f := range t.Schema.Fields {
+		if f.Optional && plan.FieldIndex(u.Fields, f.Name) < 0 {
+			u.Fields = append(slices.Clip(u.Fields), f)
+		}
+	}
+	return err
 }
 
 // earlierRows returns the last description of a dataset, and the columns whose marks apply to its rows.

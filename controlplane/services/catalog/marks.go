@@ -171,18 +171,23 @@ func personalColumns(r barn.Reader, herd, uri string, source dataset.Port, pendi
 }
 
 // inheritedColumns returns the columns of a managed table that derive from a column that a user has marked in the entry of
-// another. They are not stored, so that they go when the user removes the mark.
+// another. They are not stored, so that they go when the user removes the mark. For HERD.SCHEMA.TABLE, it returns all marks of that herd's table.
 func inheritedColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
 	name, isTable := strings.CutPrefix(uri, plan.TableScheme)
 	if !isTable {
 		return nil, nil
 	}
-	origins, err := metastore.OriginsOf(r, metastore.Name{Herd: herd, Table: name})
+	n := metastore.NameIn(herd, name)
+	if n.Table != name {
+		return PersonalColumns(r, n.Herd, plan.TableScheme+n.Table)
+	}
+	origins, err := metastore.OriginsOf(r, n)
 	if err != nil {
 		return nil, err
 	}
 	inherited, err := origins.Marks(func(table string) ([]plan.Field, error) {
-		e, _, err := entries.Get(r, governance.DatasetKey(governance.DatasetID(herd, plan.TableScheme+table)))
+		from := metastore.NameIn(herd, table)
+		e, _, err := entries.Get(r, governance.DatasetKey(governance.DatasetID(from.Herd, plan.TableScheme+from.Table)))
 		if err != nil || !e.Curated {
 			return nil, err
 		}
@@ -192,7 +197,7 @@ func inheritedColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
 	if err != nil || len(inherited) == 0 {
 		return nil, err
 	}
-	t, _, err := metastore.Find(r, metastore.Name{Herd: herd, Table: name})
+	t, _, err := metastore.Find(r, n)
 	return slices.DeleteFunc(t.Schema.WithMarks(inherited).Marks(), func(f plan.Field) bool { return markOf(inherited, f.Name) == nil }), err
 }
 

@@ -33,7 +33,7 @@ type event struct {
 		RunID  string `json:"runId"`
 		Facets struct {
 			Engine      struct{ Name string } `json:"processing_engine"`
-			NominalTime struct{ NominalStartTime, NominalEndTime string }
+			NominalTime struct{ NominalStartTime, NominalEndTime scalar }
 		}
 	}
 	Job *struct {

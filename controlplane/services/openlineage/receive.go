@@ -137,8 +137,8 @@ func (p *postPayload) readJob(e *event, eventTime time.Time) {
 	p.Run = run
 	if e.Run != nil {
 		run.ID, run.State, run.Tool = e.Run.RunID, jobStates[e.EventType], cmp.Or(run.Tool, e.Run.Facets.Engine.Name)
-		from, fromErr := time.Parse(time.RFC3339, e.Run.Facets.NominalTime.NominalStartTime)
-		to, toErr := time.Parse(time.RFC3339, e.Run.Facets.NominalTime.NominalEndTime)
+		from, fromErr := time.Parse(time.RFC3339, string(e.Run.Facets.NominalTime.NominalStartTime))
+		to, toErr := time.Parse(time.RFC3339, string(e.Run.Facets.NominalTime.NominalEndTime))
 		if fromErr == nil && toErr == nil && from.Before(to) { // A run by hand in Airflow has an empty interval.
 			p.From, p.To = from, to
 		}

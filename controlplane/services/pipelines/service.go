@@ -71,7 +71,8 @@ func (s *server) authorizeRun(ctx context.Context, r barn.Reader, id string) err
 }
 
 func (s *server) Submit(ctx context.Context, req *v1.SubmitRunRequest) (*v1.Run, error) {
-	run, err := s.runs.Submit(ctx, service.CallerOf(ctx).String(), req)
+	caller := service.CallerOf(ctx)
+	run, err := s.runs.SubmitAcrossHerds(ctx, caller.String(), req, caller.CanReadPersonalData)
 	if err == nil {
 		run.Warnings = append(run.Warnings, s.warnings(ctx, run)...)
 	}

@@ -11,8 +11,10 @@ import (
 	"github.com/runink/runink/tools/testcluster/inprocess"
 )
 
+const oneColumn = `{"fields":[{"name":"a","type":"string"}]}`
+
 func (s *site) define(name string, d *v1.TableDefinition) error {
-	return inprocess.ErrOf(s.tables().Put(s.Context(), &v1.PutTableRequest{Herd: herd, Name: name, Definition: d, Schema: []byte(`{"fields":[{"name":"a","type":"string"}]}`)}))
+	return inprocess.ErrOf(s.tables().Put(s.Context(), &v1.PutTableRequest{Herd: herd, Name: name, Definition: d, Schema: []byte(oneColumn)}))
 }
 
 func TestViews(t *testing.T) {
@@ -49,6 +51,9 @@ func TestViews(t *testing.T) {
 func TestOpenLineageEventStartsTheReadersOfAnExternalTable(t *testing.T) {
 	w := newWarehouse(inprocess.OneNode(t))
 	w.must(nil, w.define("events", &v1.TableDefinition{Uri: "s3://lake/events/", Dataset: "s3://lake/events/"}))
+	runner := v1.NewTableServiceClient(w.DialAs(inprocess.Credential{Key: w.CreateKey(herd, "runner")}))
+	redirect := &v1.PutTableRequest{Herd: herd, Name: "events", Definition: &v1.TableDefinition{Uri: "s3://other/"}, Schema: []byte(oneColumn)}
+	expectError(t, inprocess.ErrOf(runner.Put(w.Context(), redirect)), "may not define an external table")
 	for _, by := range []string{plan.ByDay, plan.ByWeek, ""} {
 		p := w.add("by"+by, by, "", "events")
 		p.Reads = nil

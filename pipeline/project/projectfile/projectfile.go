@@ -30,6 +30,7 @@ type File struct {
 // Target is a place in which a project runs.
 type Target struct {
 	Name, Herd, Account string
+	Fallback            string // a herd
 	Paused              bool
 	// Vars includes the variables that the file defines for all targets.
 	Vars map[string]string
@@ -148,10 +149,9 @@ func (p *parser) target(of entry, shared map[string]string) *Target {
 		case "vars":
 			maps.Copy(t.Vars, p.vars(e.value))
 		case "fallback":
-			p.report(e.key, "not implemented yet: fallback, because a run cannot read the tables of another herd").
-				WithHint("remove it, and write the tables in this herd with `runink run . --select +PIPELINE`").Code = lang.CodeNotImplemented
+			t.Fallback = p.label(e, "herd name")
 		default:
-			p.reportUnknown(e.key, "herd", "account", "schedules", "vars")
+			p.reportUnknown(e.key, "herd", "fallback", "account", "schedules", "vars")
 		}
 	}
 	return t

@@ -72,7 +72,6 @@ func TestBackupHasTheTablesAndTheirSchedules(t *testing.T) {
 	})
 }
 
-//test:covers controlplane/services/tables controlplane/runs/metastore
 func TestLeaderExpiresOldVersions(t *testing.T) {
 	simulate(t, 1, func(c *cluster) {
 		c.start(1, 1)
