@@ -2,7 +2,7 @@ Feature: Wrong tables
 
   Scenario: Names and keys
 
-  @source("table://a.b.c", on_error=skip) @contract("contracts.Flight")
+  @source("table://a.b.c.d", on_error=skip) @contract("contracts.Flight")
 
   @sink("table://1st", mode=append)
 
