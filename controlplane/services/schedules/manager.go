@@ -182,11 +182,15 @@ func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedR
 	triggers := newTriggerGraph(v, all)
 	for _, s := range all {
 		runs, serr := m.runSchedule(ctx, v, &s, triggers)
+		if !isRecorded && s.Partitioned != nil { // A time or the end of a run that was not recorded would wake Lead at once.
+			err = errors.Join(err, serr)
+			continue
+		}
 		awaitedRuns = append(awaitedRuns, runs...)
 		nextDue, terr := m.nextTime(&s)
 		if serr = cmp.Or(serr, terr); serr != nil {
 			err, sleep = errors.Join(err, serr), min(sleep, retryAfter)
-		} else if !nextDue.IsZero() && (isRecorded || s.Partitioned == nil) { // A time that was not recorded is still due.
+		} else if !nextDue.IsZero() {
 			sleep = min(sleep, max(0, nextDue.Sub(m.cfg.Clock.Now())))
 		}
 	}

@@ -210,7 +210,7 @@ func TestLeaderWaitsAfterAFailureToRecordATime(t *testing.T) {
 	w.startPartitions()
 	w.setTime("2027-03-28 06:00")
 	w.getErr = errs.E(errs.Unavailable, "test", "injected")
-	if sleep, _, err := w.m.processAll(t.Context()); err == nil || sleep != retryAfter {
-		t.Errorf("processAll = %v, %v; want an error, and a pause of %v", sleep, err, retryAfter)
+	if sleep, awaited, err := w.m.processAll(t.Context()); err == nil || sleep != retryAfter || len(awaited) > 0 {
+		t.Errorf("processAll = %v, %v, %v; want an error, and a pause of %v that no run ends", sleep, awaited, err, retryAfter)
 	}
 }
