@@ -22,9 +22,10 @@ func tableWrites(spec *model.Spec, built, marked *plan.Plan) (writes []metastore
 		if b.Kind != plan.KindSink || b.ManagedTable() == "" {
 			continue
 		}
+		masked := built.MaskedColumns(b, spec.Mask)
 		w := metastore.Write{
-			Block: b.Name, Table: b.ManagedTable(), Appends: b.Appends, Schema: table.SchemaOf(marked, b, built.MaskedColumns(b, spec.Mask)),
-			Rewrites: table.Rewrites(built, b), Layout: table.LayoutOf(built, b),
+			Block: b.Name, Table: b.ManagedTable(), Appends: b.Appends, Schema: table.SchemaOf(marked, b, masked),
+			Rewrites: table.Rewrites(built, b), Layout: table.LayoutOf(built, b), Origins: metastore.OriginsIn(built, b, masked),
 		}
 		if b.Range != nil {
 			w.Partition = &metastore.Partition{Name: spec.Params[plan.ParamPartition]}
@@ -40,7 +41,7 @@ func tableWrites(spec *model.Spec, built, marked *plan.Plan) (writes []metastore
 // checkTables rejects a submission that its tables would refuse now. A run with dependencies is not checked, because they may
 // create or change the tables.
 func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptions) (warnings []string, _ error) {
-	if err := checkMaskedRewrites(spec, p); err != nil || len(spec.Dependencies) > 0 {
+	if err := cmp.Or(checkMaskedRewrites(spec, p), metastore.CheckDefinitions(r, spec.Herd, p.Definitions)); err != nil || len(spec.Dependencies) > 0 {
 		return nil, err
 	}
 	if _, _, err := metastore.Resolve(r, spec); err != nil && !(opts.mayLackTables && errors.Is(err, errs.NotFound)) {
@@ -57,7 +58,56 @@ func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptio
 		}
 		warnings = append(warnings, more...)
 	}
-	return warnings, nil
+	more, err := warnOfPartitionedSources(r, spec, p, opts.mayLackTables)
+	return append(warnings, more...), err
+}
+
+// warnOfPartitionedSources tells a partitioned run that its input is incomplete, and a schedule that it does not follow all of it.
+func warnOfPartitionedSources(r barn.Reader, spec *model.Spec, p *plan.Plan, isSchedule bool) (warnings []string, _ error) {
+	for i := range p.Blocks {
+		b := &p.Blocks[i]
+		if p.Partitioned == nil || b.Kind != plan.KindSource || b.ManagedTable() == "" || b.TableVersion != 0 {
+			continue
+		}
+		t, _, err := metastore.Find(r, metastore.NameIn(spec.Herd, b.ManagedTable()))
+		switch {
+		case err != nil:
+			return nil, err
+		case t.Layout == nil:
+		case isSchedule && b.Range == nil && p.Schedule != nil && slices.Contains(p.Schedule.On, t.Table):
+			warnings = append(warnings, "each run reads all partitions of table "+t.Table+", but only those that overlap its own delay it, or make it run again")
+		case !isSchedule && b.Range != nil:
+			missing, err := t.FirstMissing(r, spec.Params)
+			if err != nil {
+				return nil, err
+			}
+			if missing != "" {
+				warnings = append(warnings, "table "+t.Table+" lacks partition "+missing+", so the run reads only a part of its interval")
+			}
+		}
+	}
+	return slices.Compact(warnings), nil
+}
+
+// checkOtherHerds refuses a plan that reads the tables of a herd in which its submitter could not run it.
+func (m *Manager) checkOtherHerds(r barn.Reader, herd string, p *plan.Plan, opts submitOptions) error {
+	const op = "submit run"
+	for _, source := range p.ManagedTables(plan.KindSource) {
+		n, masks := metastore.NameIn(herd, source), m.cfg.Directory.Masks
+		switch {
+		case n.Table == source:
+		case n.Herd == herd && slices.Contains(p.ManagedTables(plan.KindSink), n.Table): // table.Rewrites would miss it.
+			return errs.E(errs.Invalid, op, "the pipeline reads and writes table %s under two names", n.Table).WithHint("remove the herd from the name")
+		case n.Herd == herd:
+		case opts.mayRunIn == nil:
+			return errs.E(errs.Denied, op, "a schedule cannot read the tables of another herd, such as %s", source).WithHint("deploy the pipeline in herd %s", n.Herd)
+		case !opts.mayRunIn(n.Herd):
+			return errs.E(errs.Denied, op, "reading table %s requires the runner role in herd %s", source, n.Herd).WithHint("an API key has a role in only one herd, so log in as a user")
+		case masks != nil && masks(r, n.Herd) && !masks(r, herd):
+			return errs.E(errs.Denied, op, "herd %s masks personal data in all sinks, but herd %s does not", n.Herd, herd).WithHint("ask an admin to run `runink herd mask %s on`", herd)
+		}
+	}
+	return nil
 }
 
 // checkMaskedRewrites keeps a herd's setting from replacing the only copy of a table's values with their masks.
@@ -85,7 +135,7 @@ func addTableMarks(r barn.Reader, spec *model.Spec, p *plan.Plan, kind plan.Bloc
 		if i := slices.IndexFunc(spec.TableReads, func(read model.TableRead) bool { return read.Block == b.Name }); i >= 0 {
 			version = spec.TableReads[i].Version
 		}
-		stored, err := metastore.Marks(r, metastore.Name{Herd: spec.Herd, Table: b.ManagedTable()}, version)
+		stored, err := metastore.Marks(r, metastore.NameIn(spec.Herd, b.ManagedTable()), version)
 		if err != nil {
 			return err
 		}
@@ -118,7 +168,7 @@ func (m *Manager) TableFiles(r barn.Reader, node, run, block string) ([]metastor
 		return nil, denied
 	}
 	read := spec.TableReads[i]
-	t, err := metastore.Read(r, metastore.Name{Herd: spec.Herd, Table: read.Table})
+	t, err := metastore.Read(r, metastore.NameIn(spec.Herd, read.Table))
 	if err != nil {
 		return nil, err
 	}
@@ -132,6 +182,6 @@ func (m *Manager) TableFiles(r barn.Reader, node, run, block string) ([]metastor
 // readsTableFile reports whether a blob belongs to a table that a slice reads.
 func readsTableFile(r barn.Reader, spec *model.Spec, sl *model.SliceSpec, digest string) bool {
 	return slices.ContainsFunc(spec.TableReads, func(read model.TableRead) bool {
-		return slices.Contains(sl.Sources, read.Block) && metastore.Name{Herd: spec.Herd, Table: read.Table}.HasFile(r, digest)
+		return slices.Contains(sl.Sources, read.Block) && metastore.NameIn(spec.Herd, read.Table).HasFile(r, digest)
 	})
 }

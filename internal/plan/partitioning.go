@@ -91,6 +91,11 @@ func (r *TimeRange) Bounds(params map[string]string) (from, to time.Time, err er
 	return from, to, errors.Join(fromErr, toErr)
 }
 
+// PartitionBounds returns the interval of a partitioned run.
+func PartitionBounds(params map[string]string) (from, to time.Time, err error) {
+	return (&TimeRange{From: ParamStart, To: ParamEnd}).Bounds(params)
+}
+
 // Period is the interval of one partition. Names sort in the order of time.
 type Period struct {
 	Name       string
@@ -141,8 +146,11 @@ func (p *Partitioning) Calendar() (*Calendar, error) {
 	return c, err
 }
 
-// String describes the intervals, but not where they begin.
+// String describes the intervals, but not where they begin. It returns "" for nil.
 func (p *Partitioning) String() string {
+	if p == nil {
+		return ""
+	}
 	if p.Zone == "" {
 		return "by " + p.By
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,10 +27,22 @@ func managedTableKeys(kind plan.BlockKind) []string {
 	return []string{"name", "from", "when", "on_error", "mask", "mode", "time"}
 }
 
+// parseTableName omits the pipeline's own herd, so that one table has one name.
+func (s *scenario) parseTableName(text string) (string, error) {
+	name, err := plan.ParseSourceTable(text)
+	if herd, own := plan.SplitHerd(name, s.herd); herd == s.herd {
+		return own, err
+	}
+	return name, err
+}
+
 // resolveManagedTable parses the URI and the keys of a block that reads or writes a managed table.
 func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError func(string, ...any) *lang.Diagnostic) {
-	name, err := plan.ParseTableName(location)
-	switch {
+	name, err := s.parseTableName(location)
+	switch herd, _ := plan.SplitHerd(name, ""); {
+	case herd != "" && b.Kind != plan.KindSource:
+		uriError("a pipeline can write only the tables of its own herd").WithHint("remove %q from the name", herd+".")
+		return
 	case b.Kind == plan.KindDLQ:
 		uriError("rejected rows can only be written to files").WithHint(`use a file:// URI that ends in .jsonl, or a @sink with from="BLOCK.rejected"`)
 		return
@@ -99,6 +112,11 @@ func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint str
 		}
 		return fail(err.Error(), "%s, or add a contract", hint)
 	}
+	if d := info.Definition; d != nil {
+		s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "%s %s has no stored versions that a source could read", d.Kind(), b.ManagedTable()).
+			WithHint("read it by name in a SQL step: FROM %s", b.ManagedTable())
+		return nil
+	}
 	b.TableColumns = info.Schema.Columns()
 	t, err := readEmptyFile(info.Schema)
 	if err == nil {
@@ -116,11 +134,7 @@ func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint str
 // find in the table's files, by the one rule for Parquet, and no data is downloaded.
 func readEmptyFile(schema table.Schema) (*infer.Table, error) {
 	var file bytes.Buffer
-	w, err := parquet.Def.Columns.ForSink(schema.Sink("").ReadOptions.TableOptions).Create(&file, schema.Fields)
-	if err != nil {
-		return nil, err
-	}
-	if err := w.Close(); err != nil {
+	if err := WriteEmptyFile(&file, schema); err != nil {
 		return nil, err
 	}
 	t, err := infer.Columnar(&parquet.Def, bytes.NewReader(file.Bytes()), int64(file.Len()), plan.ReadOptions{}, format.SchemaOnly)
@@ -131,9 +145,18 @@ func readEmptyFile(schema table.Schema) (*infer.Table, error) {
 	return t, nil
 }
 
+// WriteEmptyFile writes a Parquet file that has a table's schema.
+func WriteEmptyFile(file io.Writer, schema table.Schema) error {
+	w, err := parquet.Def.Columns.ForSink(schema.Sink("").ReadOptions.TableOptions).Create(file, schema.Fields)
+	if err != nil {
+		return err
+	}
+	return w.Close()
+}
+
 // managedTableNamed returns the URI of the managed table that a name in a query refers to, or "".
 func (x *expansion) managedTableNamed(text string, at int) (uri string, _ error) {
-	name, err := plan.ParseTableName(text)
+	name, err := x.s.parseTableName(text)
 	if err != nil || x.s.Stream != nil {
 		return "", nil
 	}

@@ -175,7 +175,7 @@ func (a *runAttempts) advanceRun() error {
 		return nil
 	case a.st.Phase == model.RunPublishing:
 		a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = model.RunSucceeded, "", "", a.now
-		return cmp.Or(a.dropManifests(), a.traceRun())
+		return cmp.Or(a.dropManifests(), a.recordExternalWrites(), a.traceRun())
 	}
 	if stages, err := a.mayHaveStaged(); err != nil {
 		return err

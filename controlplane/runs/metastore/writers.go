@@ -13,7 +13,7 @@ const maxWriters = 20
 // Writers returns the runs whose rows a source of a run reads: at most maxWriters of them, the latest versions or partitions first. An
 // append whose version has expired is left out.
 func Writers(r barn.Reader, run *model.Spec, read model.TableRead) (runs []string, _ error) {
-	t, err := Read(r, Name{run.Herd, read.Table})
+	t, err := Read(r, NameIn(run.Herd, read.Table))
 	if err != nil {
 		return nil, err
 	}
@@ -32,6 +32,11 @@ func Writers(r barn.Reader, run *model.Spec, read model.TableRead) (runs []strin
 	})
 	slices.Reverse(runs)
 	return runs[:min(len(runs), maxWriters)], err
+}
+
+// Writers is like the function, for all of the latest version.
+func (t *Table) Writers(r barn.Reader) ([]string, error) {
+	return Writers(r, &model.Spec{Herd: t.Herd}, model.TableRead{Table: t.Table, Version: t.Latest})
 }
 
 // writersOfVersion follows the operations, because a compaction removes the parent of a version.

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/iolock"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -62,7 +63,7 @@ type Manager struct {
 	wake chan struct{} // wakes Lead after a change
 
 	// mu serializes Lead's changes to schedules with those made by users.
-	mu        sync.Mutex
+	mu        iolock.Mutex
 	calendars calendarCache
 }
 
@@ -168,7 +169,8 @@ func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedR
 	}
 	sleep = maxSleep
 	isChanged, err := m.recordAllPartitions(ctx, v, all)
-	if err != nil {
+	isRecorded := err == nil
+	if !isRecorded {
 		sleep = retryAfter
 	}
 	if isChanged {
@@ -180,6 +182,10 @@ func (m *Manager) processAll(ctx context.Context) (sleep time.Duration, awaitedR
 	triggers := newTriggerGraph(v, all)
 	for _, s := range all {
 		runs, serr := m.runSchedule(ctx, v, &s, triggers)
+		if !isRecorded && s.Partitioned != nil { // A time or the end of a run that was not recorded would wake Lead at once.
+			err = errors.Join(err, serr)
+			continue
+		}
 		awaitedRuns = append(awaitedRuns, runs...)
 		nextDue, terr := m.nextTime(&s)
 		if serr = cmp.Or(serr, terr); serr != nil {
