@@ -239,7 +239,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	b := &measure.Bench{
 		Root: abs, Dir: dir, Out: o.out, Data: data, Scale: float64(o.scale), TimeScale: o.timeScale, Queries: o.queries, Trace: o.trace,
 		Workload: o.workload,
-		Quick: o.quick, Rounds: o.rounds, Queued: o.queued, Log: stderr,
+		Quick:    o.quick, Rounds: o.rounds, Queued: o.queued, Log: stderr,
 	}
 	var runErr error
 	for _, g := range o.groups {
