@@ -7,7 +7,7 @@ import (
 	"github.com/runink/runink/pipeline/compile/graph"
 )
 
-// A sink that keeps a copy adds connectors and a file to a slice whose author has left no room for them. It is therefore
+// A sink that keeps a copy adds connectors and a file to a slice whose author has left no capacity for them. It is therefore
 // staged only within these limits.
 const (
 	minStagingMemory = 512 << 20 // if the slice has memory=
