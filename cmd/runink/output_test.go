@@ -29,7 +29,7 @@ var withoutOutputFlag = map[string]bool{
 	"runink system delete": true, "runink extension delete": true, "runink accounting": true, "runink attach": true, "runink exec": true,
 	"runink catalog delete": true, "runink catalog export": true, "runink catalog term put": true, "runink catalog term delete": true,
 	"runink lineage post": true, "runink llm provider delete": true, "runink synth": true, "runink sql": true, "runink lsp": true, "runink stream delete": true,
-	"runink table drop": true,
+	"runink table drop": true, "runink table put": true,
 }
 
 // TestOutputFlag checks that all other commands accept -o table|json|yaml.

@@ -56,7 +56,7 @@ func Sources() (map[string][]byte, error) {
 				}
 				return nil
 			}
-			if strings.HasSuffix(p, "_test.go") || path.Ext(p) == ".txt" {
+			if strings.HasSuffix(p, "_test.go") || path.Ext(p) == ".txt" || needsAssembler(p) {
 				return nil
 			}
 			b, err := fs.ReadFile(tree.fsys, p)
@@ -144,4 +144,10 @@ func DefaultCache() (string, error) {
 		return "", errs.E(errs.Invalid, "", "cannot find the cache directory: %w", err).WithHint("set HOME or XDG_CACHE_HOME")
 	}
 	return filepath.Join(d, "runink"), nil
+}
+
+// needsAssembler reports whether a file belongs to the vector kernels of one architecture. The assembler runs in its
+// package's directory, which an overlay does not create, so these binaries use the plain kernels.
+func needsAssembler(file string) bool {
+	return path.Dir(file) == "vector/kernel" && strings.Contains(file, "_amd64.")
 }
