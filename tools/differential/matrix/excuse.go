@@ -213,7 +213,8 @@ func (f failure) roundsDown() bool {
 		matches(`:\d\d\.\d{9}|make_timestamp_ns\(.*\)\)`, f.query)
 }
 
-var jsonSpellings = strings.NewReplacer("+00:00", "+00", " +", " ", "months", "mon", "month", "mon", "mons", "mon", "days", "day", "years", "year")
+var jsonSpellings = strings.NewReplacer("+00:00", "+00", " +", " ", "months", "mon", "month", "mon", "mons", "mon", "days", "day", "years", "year",
+	`:"Infinity"`, ":Infinity", `:"-Infinity"`, ":-Infinity", `:"NaN"`, ":NaN") // DuckDB writes these as numbers, which JSON forbids.
 
 // isSameJSON ignores how times, intervals and floats are written.
 func isSameJSON(_ string, x, y *string) bool {

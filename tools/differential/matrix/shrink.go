@@ -2,6 +2,7 @@ package matrix
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -82,11 +83,17 @@ func repeats(a, b answer) bool {
 	return a.status == b.status && withoutWidths(a.typ) == withoutWidths(b.typ) && same(a, b, values.Equal)
 }
 
+// longClock matches the time of an interval that DuckDB prints, but cannot read.
+var longClock = regexp.MustCompile(`(-?)(\d{10,}):(\d\d):([\d.]+)`)
+
 // literalOf writes the only value of a column, whose type is similar to that of d.
 func literalOf(c column, d *domain) values.Value {
 	text := "NULL"
 	if c.values[0] != nil {
 		text = duckdb.Quote(*c.values[0])
+	}
+	if c.typ == "INTERVAL" {
+		text = longClock.ReplaceAllString(text, "$1$2 hours $1$3 minutes $1$4 seconds")
 	}
 	inPostgres := text
 	if d.Kind == "list" {
