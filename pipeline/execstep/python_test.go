@@ -318,11 +318,16 @@ func TestTasksShareTheLoadedModel(t *testing.T) {
 	f := newFolder(t)
 	f.writeNumbers(20_000)
 	f.write("step.py", "class f:\n  def __init__(self): open('loaded', 'a').write('x')\n  def __call__(self, rows): return rows['n']\n")
-	f.options.RunSlice = (&taskstest.Cluster{Workers: 2, Tasks: 8}).RunSlice
+	cluster := &taskstest.Cluster{Workers: 2, Tasks: 8}
+	f.options.RunSlice = cluster.RunSlice
 	dsl := pipelineOf(pythonStep(", processes=1"))
 	f.expect(dsl, "\n19999,19999\n")
-	if loads := len(f.read("loaded")); loads > 3 {
-		t.Errorf("three processes loaded the model %d times", loads)
+	processes := 3
+	for _, stage := range cluster.Report.Stages {
+		processes += int(stage.Speculative) // The attempt that loses is interrupted, which ends its process.
+	}
+	if loads := len(f.read("loaded")); loads > processes {
+		t.Errorf("%d processes loaded the model %d times", processes, loads)
 	}
 	r, err := f.compile(dsl)
 	f.must(err)
