@@ -95,6 +95,7 @@ func (in *blockInstance) Position(n int) uint64 {
 // InOrder implements operator.Output.
 func (in *blockInstance) InOrder() error {
 	_, err := in.w.limiter.order.isNext(in.w.limiter.ctx, in.w.res.seq, true)
+	in.w.trace.committed.Await(in.w.res.seq)
 	return err
 }
 

@@ -44,10 +44,20 @@ func newReorderBuffer(window int, commit func(*chunkResult) error) *reorderBuffe
 func (o *reorderBuffer) wait(ctx context.Context) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for o.err == nil && ctx.Err() == nil && (o.issued-o.next >= uint64(len(o.ring)) || o.slowStart && o.issued > 2*o.next) {
+	for o.err == nil && ctx.Err() == nil && o.next < o.commitsBeforeIssue() {
 		o.cond.Wait()
 	}
 	return o.err == nil && ctx.Err() == nil
+}
+
+// commitsBeforeIssue returns the number of results that must be committed before the next sequence number is issued. The
+// caller must hold the lock that guards the stage's chunkReader.
+func (o *reorderBuffer) commitsBeforeIssue() uint64 {
+	commits := o.issued + 1 - min(uint64(len(o.ring)), o.issued+1)
+	if o.slowStart {
+		return max(commits, (o.issued+1)/2)
+	}
+	return commits
 }
 
 // wake wakes all waiters, so that they notice that their context is done.

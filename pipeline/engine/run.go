@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/streaming"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/pipeline/planner"
 	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/pipeline/spill"
@@ -178,7 +178,7 @@ func prepare(job Job, pause *streaming.Pause) (*Run, *spill.Budget, error) {
 		r.g.spoolReadOnce(job.SourceBytes)
 	}
 	if job.Workers <= 0 {
-		r.job.Workers = runtime.GOMAXPROCS(0)
+		r.job.Workers = parallel.Workers()
 	}
 	if slices.ContainsFunc(r.g.blocks, func(b *block) bool { return b.UsesLLM() }) {
 		r.job.Workers = max(r.job.Workers, minLLMWorkers)
@@ -319,6 +319,8 @@ func (r *Run) Counts() map[string]Count { return r.counts.snapshot() }
 // Run runs the slice to completion. It returns after every goroutine that it started has exited. If it fails or ctx
 // is cancelled, the outputs must be discarded.
 func (r *Run) Run(ctx context.Context) (*Outcome, error) {
+	parallel.Main().Enter()
+	defer parallel.Main().Leave()
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	r.exchange.Start(ctx, &wg, cancel)

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/pipeline/engine/shuffle"
 	"github.com/runink/runink/pipeline/engine/streaming"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/parallel"
 )
 
 // A chunkReader is the input of a stage. next returns the next chunk, or io.EOF after the last one; it is called
@@ -27,6 +28,7 @@ type chunkReader interface {
 // chunk is one unit of work. Which fields are set depends on the chunkReader that returned it.
 type chunk struct {
 	seq    uint64
+	commit *parallel.Task
 	source files.Chunk
 	frame  []byte // frame received on an edge
 	task   operator.Task
@@ -74,7 +76,11 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	}
 	inputBlock := cmp.Or(t.source, t.holder)
 	pool, quota := r.resultPool(), quotaOf(src)
+	workers := r.workersFor(src)
+	trace := &stageTrace{jobs: parallel.NewPool(len(workers))}
 	write := func(res *chunkResult) error {
+		res.commit.Enter()
+		defer res.commit.Leave()
 		for i, used := range res.used {
 			if !used {
 				continue
@@ -93,6 +99,7 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 			return err
 		}
 		output.release(res)
+		trace.endCommit(res.commit)
 		r.counts.add(res.deltas, res.reasons, res.began)
 		met := quota.commit(res)
 		clear(res.deltas)
@@ -113,16 +120,19 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 		if done || !ord.wait(ctx) {
 			return chunk{}, false
 		}
+		commit := trace.beginRead(ord.issued, ord.commitsBeforeIssue())
 		c, err := src.next(ctx)
+		trace.read.Advance()
+		if done = err != nil; done {
+			trace.jobs.End()
+		}
 		if errors.Is(err, io.EOF) {
-			done = true
 			return chunk{}, false
 		}
-		c.seq = ord.issue()
+		c.seq, c.commit = ord.issue(), commit
 		if err != nil {
-			done = true
 			res := pool.Get().(*chunkResult)
-			res.seq, res.err = c.seq, r.blockError(inputBlock, err)
+			res.seq, res.commit, res.err = c.seq, commit, r.blockError(inputBlock, err)
 			ord.submit(res)
 			return chunk{}, false
 		}
@@ -131,16 +141,16 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	llmCtx, cancelLLM := context.WithCancelCause(ctx)
 	defer cancelLLM(nil)
 	var wg sync.WaitGroup
-	for _, w := range r.workersFor(src) {
+	for _, w := range workers {
 		wg.Go(func() {
-			w.limiter, w.llmCtx, w.quota = output, llmCtx, quota
+			w.limiter, w.llmCtx, w.quota, w.trace = output, llmCtx, quota, trace
 			for {
 				c, ok := nextChunk()
 				if !ok {
 					return
 				}
 				w.res = pool.Get().(*chunkResult)
-				w.res.seq, w.res.began = c.seq, time.Now()
+				w.res.seq, w.res.commit, w.res.began = c.seq, c.commit, time.Now()
 				w.cur, w.enteredAt, w.position = inputBlock, w.res.began.Sub(clockBase), (r.chunks+c.seq+1)<<rowBits
 				w.res.err = w.guard(func() error {
 					if err := src.load(w, c); err != nil {
@@ -152,6 +162,7 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 					return errPositions
 				})
 				w.enter(w.cur)
+				trace.jobs.End()
 				failure := w.res.err // submit takes ownership of the result
 				if failure != nil && llmCtx.Err() != nil && w.cur != nil && w.cur.UsesLLM() {
 					w.res.err = context.Cause(llmCtx) // report the failure that cancelled this chunk
@@ -165,6 +176,7 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 		})
 	}
 	wg.Wait()
+	trace.wait(ord.next)
 	r.chunks += ord.issued
 	if err = ord.failed(); errors.Is(err, errQuotaMet) {
 		err = nil

@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/pipeline/engine/exchange"
 	"github.com/runink/runink/pipeline/engine/streaming"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
 )
@@ -16,6 +17,7 @@ import (
 // chunkResult holds the output and the counts of one chunk until it is committed.
 type chunkResult struct {
 	seq      uint64
+	commit   *parallel.Task
 	began    time.Time // when a worker started the chunk
 	err      error
 	slots    []slot // by exit; nil until used
@@ -39,6 +41,7 @@ type worker struct {
 	limiter *outputLimiter
 	llmCtx  context.Context
 	quota   *rowQuota
+	trace   *stageTrace
 
 	// State for the current chunk. cur is the block that is executing, and enteredAt is when it started.
 	res       *chunkResult

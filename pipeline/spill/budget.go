@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/vector"
@@ -102,12 +103,15 @@ func (b *Budget) Parallel(ctx context.Context, n int, newWorker func() func(job 
 		next       atomic.Int64
 		workerErrs = make([]error, min(max(b.Workers, 1), n))
 	)
+	jobs := parallel.NewPool(len(workerErrs))
 	for w := range workerErrs {
 		runJob := newWorker()
 		wg.Go(func() {
 			for job := int(next.Add(1)) - 1; job < n; job = int(next.Add(1)) - 1 {
 				if workerErrs[w] = context.Cause(ctx); workerErrs[w] == nil {
+					jobs.Begin()
 					workerErrs[w] = RecoverLongText(func() error { return runJob(job) })
+					jobs.End()
 				}
 				if workerErrs[w] != nil {
 					next.Store(int64(n))
@@ -116,6 +120,7 @@ func (b *Budget) Parallel(ctx context.Context, n int, newWorker func() func(job 
 		})
 	}
 	wg.Wait()
+	jobs.Wait()
 	for _, err := range workerErrs {
 		if err != nil {
 			return err

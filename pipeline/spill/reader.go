@@ -5,9 +5,9 @@ import (
 	"errors"
 	"io"
 	"math"
-	"sync"
 	"sync/atomic"
 
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -19,14 +19,12 @@ type Reader struct {
 	prefetched []*rangeLoad
 	offset     int   // rows already returned from the first prefetched range
 	remaining  int64 // rows remaining under the sorter's Limit
-	prefetches sync.WaitGroup
 	free       chan *rangeLoad
 }
 
 type rangeLoad struct {
 	Range
-	done chan struct{}
-	err  error
+	done *parallel.Future
 	refs atomic.Int32
 }
 
@@ -69,13 +67,10 @@ func (r *Reader) prefetch() {
 		default:
 			l = &rangeLoad{}
 		}
-		l.done, r.prefetched = make(chan struct{}), append(r.prefetched, l)
+		r.prefetched = append(r.prefetched, l)
 		l.refs.Store(1)
 		number := r.nextRange
-		r.prefetches.Go(func() {
-			defer close(l.done)
-			l.err = r.s.Load(&l.Range, r.cuts, number)
-		})
+		l.done = parallel.Go(func() error { return r.s.Load(&l.Range, r.cuts, number) })
 	}
 }
 
@@ -110,9 +105,8 @@ func (r *Reader) Next(n int) (*Chunk, error) {
 			break
 		}
 		l := r.prefetched[0]
-		<-l.done
-		if l.err != nil {
-			return nil, l.err
+		if err := l.done.Wait(); err != nil {
+			return nil, err
 		}
 		if rows := l.Order[r.offset:min(r.offset+n, len(l.Order))]; len(rows) > 0 {
 			l.refs.Add(1)
@@ -158,4 +152,8 @@ func (p *Chunk) Each(b *vector.Batch, n int, f func(*vector.Batch) error) error 
 }
 
 // Close waits for any prefetches to finish.
-func (r *Reader) Close() { r.prefetches.Wait() }
+func (r *Reader) Close() {
+	for _, l := range r.prefetched {
+		_ = l.done.Wait() // Nobody reads these rows.
+	}
+}

@@ -16,7 +16,7 @@ const repository = "../.."
 // families divides the groups among the tests below, so that a change to one family does not rerun the others.
 func families() map[string][]string {
 	return map[string][]string{
-		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "iceberg", "tables", "python", "quality"},
+		"engine":       {"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "sql", "cores", "iceberg", "tables", "python", "quality"},
 		"streams":      {"streams", "changes"},
 		"external":     {"connect", "endpoint", "llm", "logs"},
 		"multinode":    {"spread", "scale", "nodes", "gpus"},
@@ -28,7 +28,7 @@ func families() map[string][]string {
 }
 
 //test:covers tools/bench/engine tools/bench/queries tools/bench/peers tools/duckdb tools/bench/measure
-//test:covers tools/bench/dbgen tools/bench/flights tools/bench/rows tools/bench/workloads tools/bench/gobench
+//test:covers tools/bench/dbgen tools/bench/flights tools/bench/rows tools/bench/workloads tools/bench/gobench tools/bench/cores
 func TestEngineBenchmarks(t *testing.T) { runFamily(t, "engine") }
 
 //test:covers tools/bench/streams tools/bench/nexmark tools/bench/measure

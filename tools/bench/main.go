@@ -61,6 +61,7 @@ func groups() []group {
 		{"shuffle", "TPC-H Q3 and Q18 with three slices per step, compared with one slice", "none: one plain process", engine.Shuffle},
 		{"dbbench", "the group-by and join queries of db-benchmark", "none: plain processes", engine.DBBench},
 		{"sql", "runink sql on TPC-H, events, a star schema, nested records and small files", "none: plain processes", engine.SQL},
+		{"cores", "the speed-up of runink sql on 64 cores: predicted, and measured if this machine has many", "none: plain processes", engine.Cores},
 		{"iceberg", "TPC-H from Iceberg tables, compared with plain Parquet", "none: plain processes", engine.Iceberg},
 		{"tables", "TPC-H on a single-node cluster from managed tables, compared with Parquet files", "whatever make dev enforces on this host", engine.Tables},
 		{"python", "Parquet through a Python step, compared with a pyarrow script", "none: plain processes", engine.Python},
@@ -170,9 +171,9 @@ func parseFlags(args []string, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.out, "out", "", "directory for results.json and plots (default build/bench, or build/bench/quick with -quick)")
 	fs.StringVar(&o.tmp, "tmp", "", "directory for temporary data, on the disk to measure (default is the system's temporary directory)")
 	fs.BoolVar(&o.keep, "keep", false, "keep the temporary directory")
-	fs.StringVar(&o.data, "data", "", "tpch, dbbench, sql: directory for the tables, which are generated once and reused (default build/bench/data)")
+	fs.StringVar(&o.data, "data", "", "tpch, dbbench, sql, cores: directory for the tables, which are generated once and reused (default build/bench/data)")
 	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench, sql, iceberg, streams, scale: comma-separated substrings of the query names to run, such as q01 or csv/joins (default all)")
-	fs.UintVar(&o.scale, "scale", 1, "tpch, sql, iceberg, scale: scale factor, where 1 is 6 million line items; streams: millions of events; fleet: thousands of workers")
+	fs.UintVar(&o.scale, "scale", 1, "tpch, sql, iceberg, scale: scale factor, where 1 is 6 million line items; cores: multiplies the tables; streams: millions of events; fleet: thousands of workers")
 	fs.UintVar(&o.timeScale, "timescale", 1, "fleet: multiplier for leases and other timeouts, for a machine that is too slow for its workers")
 	fs.StringVar(&o.workload, "workload", "", "sql: a directory of Parquet tables and .sql files, to measure instead of the built-in queries")
 	fs.StringVar(&o.trace, "trace", "", "replay: a trace in the Standard Workload Format (default is the model of Lublin and Feitelson)")

@@ -23,7 +23,7 @@ type rule struct {
 }
 
 // engineParts lists what the engine's subpackages may import. The engine itself is not among them.
-var engineParts = []string{"sdk", "internal", "pipeline/expr", "pipeline/format", "pipeline/operator", "pipeline/planner", "pipeline/scratch", "pipeline/spill", "pipeline/vector"}
+var engineParts = []string{"sdk", "internal", "pipeline/expr", "pipeline/format", "pipeline/operator", "pipeline/parallel", "pipeline/planner", "pipeline/scratch", "pipeline/spill", "pipeline/vector"}
 
 var matrix = []rule{
 	{"api/runink/v1", nil},
@@ -83,6 +83,7 @@ var matrix = []rule{
 	{"cmd", []string{"api", "sdk", "internal", "pipeline", "connectors", "netpol", "slice", "agent", "controlplane", "init", "image"}},
 	{"image", []string{"api", "internal"}},
 	{"qemu", []string{"api", "internal"}},
+	{"tools/bench/cores/predict", []string{"pipeline/parallel", "tools/bench/cores", "cmd/runink/sqlcmd"}},
 	{"tools", []string{"api", "sdk", "internal", "pipeline", "netpol", "slice", "agent", "controlplane", "init", "image", "qemu", "cmd/runink/admin"}},
 }
 

@@ -10,6 +10,7 @@ import (
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -27,6 +28,7 @@ type page struct {
 
 	buf  *[]byte // buffer that backs the values
 	tree *columns.Tree
+	work *parallel.Task
 	refs int // number of parts that have yet to finish reading the page
 }
 
@@ -43,7 +45,8 @@ type chunk struct {
 	rows     int
 	partRows int // rows per part
 
-	mu       sync.Mutex
+	mu       parallel.Mutex
+	work     *parallel.Task // of the last page, which any worker may be the first to need
 	pages    *pageReader
 	err      error           // why no more pages can be read
 	held     []*page         // pages that are still needed, in row order
@@ -75,6 +78,7 @@ func (c *chunk) acquire(from, to int) (list []*page, err error) {
 	}
 	for _, p := range c.held {
 		if p.From < to && p.To > from {
+			p.work.Need()
 			list = append(list, p)
 		}
 	}
@@ -85,6 +89,11 @@ func (c *chunk) describe() string { return fmt.Sprintf("column %q", c.name) }
 
 // next reads one more page.
 func (c *chunk) next() error {
+	previous := c.work
+	c.work = parallel.Lazy()
+	c.work.Enter()
+	defer c.work.Leave()
+	previous.Need()
 	if c.nested != nil {
 		return c.nextNested()
 	}
@@ -136,7 +145,7 @@ func (c *chunk) openParts(from, to int) (n int) {
 // hold keeps a page until it has been released by every part that has rows in it.
 func (c *chunk) hold(p *page) {
 	if c.rowsRead, p.refs = p.To, c.openParts(p.From, p.To); p.refs > 0 {
-		c.held = append(c.held, p)
+		p.work, c.held = c.work, append(c.held, p)
 	} else {
 		c.free(p)
 	}

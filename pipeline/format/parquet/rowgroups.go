@@ -7,6 +7,7 @@ import (
 
 	pqformat "github.com/parquet-go/parquet-go/format"
 
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -100,7 +101,7 @@ type rowGroup struct {
 
 	pages  []byte
 	chunks []pqformat.ColumnChunk // offsets are relative to the start of pages
-	done   chan error
+	done   *parallel.Future
 }
 
 // idleGroups holds the groups of flushed files. A task that writes many files would otherwise grow new buffers for each.
@@ -110,7 +111,7 @@ func newRowGroup(columns int) *rowGroup {
 	if g, ok := idleGroups.Get().(*rowGroup); ok && len(g.columns) == columns {
 		return g
 	}
-	return &rowGroup{columns: make([]columnBytes, columns), done: make(chan error, 1)}
+	return &rowGroup{columns: make([]columnBytes, columns)}
 }
 
 func (g *rowGroup) full() bool { return g.rows >= groupRows || g.bytes >= groupBytes }

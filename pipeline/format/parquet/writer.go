@@ -3,7 +3,6 @@ package parquet
 import (
 	"errors"
 	"io"
-	"runtime"
 	"runtime/debug"
 
 	pqformat "github.com/parquet-go/parquet-go/format"
@@ -11,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/parallel"
 )
 
 const writeOp = "write Parquet file"
@@ -74,14 +74,14 @@ func (w *fileWriter) emptyGroup() *rowGroup {
 // one per CPU, provided that all groups fit in a quarter of the process's memory limit. A row group with its pages
 // and encoder takes up to twice groupBytes.
 func maxBackgroundGroups() int {
-	return int(max(0, min(int64(runtime.GOMAXPROCS(0)), debug.SetMemoryLimit(-1)/4/(2*groupBytes)-1)))
+	return int(max(0, min(int64(parallel.Workers()), debug.SetMemoryLimit(-1)/4/(2*groupBytes)-1)))
 }
 
 // startEncoding starts encoding the row group that was being filled.
 func (w *fileWriter) startEncoding() {
 	g := w.filling
 	w.filling, w.encoding = nil, append(w.encoding, g)
-	go func() { g.done <- g.encode(w.fields) }()
+	g.done = parallel.Go(func() error { return g.encode(w.fields) })
 	for limit := maxBackgroundGroups(); len(w.encoding) > limit; {
 		w.writeOldest()
 	}
@@ -91,7 +91,7 @@ func (w *fileWriter) startEncoding() {
 func (w *fileWriter) writeOldest() {
 	g := w.encoding[0]
 	w.encoding = append(w.encoding[:0], w.encoding[1:]...)
-	if w.fail(<-g.done) == nil {
+	if w.fail(g.done.Wait()) == nil {
 		w.writeGroup(g.chunks, g.rows, g.pages)
 	}
 	g.reset()
