@@ -120,7 +120,7 @@ func (in *inputLines) Read(p []byte) (int, error) {
 	defer in.mu.Unlock()
 	for in.offset == len(in.text) && in.err == nil {
 		in.text, in.offset = in.text[:0], 0
-		var chunk *spill.Chunk
+		var chunk spill.Chunk
 		if chunk, in.err = in.rows.Next(batchRows); in.err == nil {
 			in.err = chunk.Each(&in.batch, batchRows, in.add)
 		}

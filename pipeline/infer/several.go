@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/plaintext"
 	"github.com/runink/runink/pipeline/format/xmlrows"
+	"github.com/runink/runink/pipeline/parallel"
 )
 
 // If a source has several text files, only laterSampleSize bytes are sampled from each file after the first, and at
@@ -21,7 +22,21 @@ import (
 const (
 	laterSampleSize = 64 << 10
 	maxFiles        = 100
+	filesAtOnce     = 4096
 )
+
+type readResult struct {
+	table   *Table
+	err     error
+	repeats bool // an equal table has been merged
+}
+
+// describesSame reports whether two tables differ at most in their numbers of rows.
+func (t *Table) describesSame(o *Table) bool {
+	sized := *t
+	sized.Sampled = o.Sampled
+	return reflect.DeepEqual(&sized, o)
+}
 
 // Files infers one table from all files of a source. The table has the union of the files' columns, matched by name.
 // Each column has a type that can hold the values of all files. As an exception, a numeric column stays numeric if a
@@ -51,6 +66,10 @@ func Files(files []string, formatName string, opts plan.ReadOptions, rows int) (
 func mergeInputs(inputs []input, formatName string, opts plan.ReadOptions, rows int) (*Table, error) {
 	t, err := inputs[0].read(formatName, opts, rows, SampleSize)
 	var emptyTables []*Table
+	var (
+		ahead  []readResult // for the next inputs
+		merged *Table       // the file that was merged last
+	)
 	for i, in := range inputs[1:] {
 		name := in.name
 		if err != nil && !errors.Is(err, format.ErrEmpty) {
@@ -70,7 +89,19 @@ func mergeInputs(inputs []input, formatName string, opts plan.ReadOptions, rows 
 		if size == laterSampleSize {
 			fileOpts.SourceFormat, fileOpts.Element = t.ReadOptions.SourceFormat, t.ReadOptions.Element
 		}
-		incoming, readErr := in.read(formatName, fileOpts, previewRows, size)
+		if len(ahead) == 0 {
+			count := 1
+			if size == laterSampleSize && t.hasSchema && in.member == nil && merged != nil { // All other files are read, and in this way.
+				count = min(filesAtOnce, len(inputs)-1-i)
+			}
+			ahead = parallel.Map(inputs[1+i:1+i+count], func(in input) (r readResult) {
+				r.table, r.err = in.read(formatName, fileOpts, previewRows, size)
+				r.repeats = count > 1 && r.err == nil && r.table.describesSame(merged)
+				return r
+			})
+		}
+		incoming, readErr, repeats := ahead[0].table, ahead[0].err, ahead[0].repeats
+		ahead = ahead[1:]
 		switch {
 		case readErr != nil || incoming.EncodingGuessed || size == laterSampleSize && incoming.Format != t.Format: // leave this file out of the sample; the run will report any problem with it
 			if t != nil && !errors.Is(readErr, format.ErrEmpty) {
@@ -82,7 +113,10 @@ func mergeInputs(inputs []input, formatName string, opts plan.ReadOptions, rows 
 			}
 			t, err = incoming, nil
 			t.rowsFile = in.file
+		case incoming.Sampled > 0 && repeats:
+			t.Sampled += incoming.Sampled
 		case incoming.Sampled > 0:
+			merged = incoming
 			t.addColumnsFrom(incoming, filepath.Base(name))
 			if opts.Decimal == "" && opts.Thousands == "" && t.separators != nil {
 				t.mergeNumberStyles(incoming, filepath.Base(name))

@@ -123,6 +123,7 @@ type localSink interface {
 }
 
 type localRun struct {
+	matched map[string][]string // the files of each local source of a batch run
 	plan    *plan.Plan
 	dir     string
 	params  map[string]string
@@ -151,13 +152,14 @@ func (s *slice) execute(ctx context.Context) (*engine.Outcome, error) {
 }
 
 func (l *localRun) run(ctx context.Context) (*Result, error) {
-	paths, err := Paths(l.plan, l.dir, l.params, l.opt.Inputs)
+	paths, matched, err := findFiles(l.plan, l.dir, l.params, l.opt.Inputs)
 	if err != nil {
 		return nil, err
 	}
 	if l.plan.Stream != nil {
 		return l.runStream(ctx, paths)
 	}
+	l.matched = matched
 	l.makePipes()
 	for _, b := range l.plan.Blocks {
 		mode := os.FileMode(files.FileModeSink)
@@ -338,7 +340,7 @@ func (l *localRun) job(ctx context.Context, s *plan.Slice, paths map[string]stri
 				return engine.Job{}, err
 			}
 		} else if b.Kind == plan.KindSource {
-			job.Inputs[name] = &files.FileSource{Path: paths[name], Dir: l.dir}
+			job.Inputs[name] = &files.FileSource{Path: paths[name], Dir: l.dir, Matched: l.matched[name]}
 		}
 	}
 	return job, nil

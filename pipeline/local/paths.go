@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/pipeline/tabledir"
 )
 
@@ -19,8 +20,13 @@ import (
 // different name or through a link. The run would otherwise succeed but destroy its data. Paths has no side effects,
 // so a caller may use it before building the pipeline.
 func Paths(p *plan.Plan, dir string, params, inputs map[string]string) (map[string]string, error) {
-	const op = "run locally"
-	paths := map[string]string{}
+	paths, _, err := findFiles(p, dir, params, inputs)
+	return paths, err
+}
+
+// findFiles is like Paths, and also returns the files of each local source.
+func findFiles(p *plan.Plan, dir string, params, inputs map[string]string) (paths map[string]string, matched map[string][]string, _ error) {
+	paths, matched = map[string]string{}, map[string][]string{}
 	var (
 		read    []runSource
 		written []runFile
@@ -33,7 +39,7 @@ func Paths(p *plan.Plan, dir string, params, inputs map[string]string) (map[stri
 		if usesConnector(b, inputs) {
 			uri, err := files.Expand(b.URI, params)
 			if err != nil {
-				return nil, errs.E(errs.Invalid, op, "%w", err).At(operator.BlockLocation(b, p))
+				return nil, nil, errs.E(errs.Invalid, opRun, "%w", err).At(operator.BlockLocation(b, p))
 			}
 			paths[b.Name] = uri
 			continue
@@ -41,20 +47,20 @@ func Paths(p *plan.Plan, dir string, params, inputs map[string]string) (map[stri
 		if _, overridden := inputs[b.Name]; b.ManagedTable() != "" && !overridden {
 			path, err := tablePath(b, tabledir.In(dir))
 			if err != nil {
-				return nil, blockError(p, b, err)
+				return nil, nil, blockError(p, b, err)
 			}
 			paths[b.Name] = path
 			continue
 		}
 		path, overridden, err := files.BlockPath(b, dir, params, inputs)
 		if err != nil {
-			return nil, blockError(p, b, err)
+			return nil, nil, blockError(p, b, err)
 		}
 		paths[b.Name] = path
 		if b.Kind != plan.KindSource {
-			f, err := newRunFile(b, path)
-			if err != nil {
-				return nil, errs.E(errs.Internal, op, "%w", err).At(operator.BlockLocation(b, p))
+			f := newRunFile(b, path)
+			if f.err != nil {
+				return nil, nil, errs.E(errs.Internal, opRun, "%w", f.err).At(operator.BlockLocation(b, p))
 			}
 			written = append(written, f)
 			continue
@@ -63,39 +69,51 @@ func Paths(p *plan.Plan, dir string, params, inputs map[string]string) (map[stri
 		if b.IsStreaming() && errors.Is(err, errs.NotFound) {
 			names = []string{path} // A streaming source's files may not exist yet.
 		} else if err != nil {
-			return nil, blockError(p, b, err)
+			return nil, nil, blockError(p, b, err)
 		}
+		matched[b.Name] = names
 		read = append(read, runSource{block: b, pattern: path, overridden: overridden, names: names})
 	}
+	if err := checkConflicts(p, read, written); err != nil {
+		return nil, nil, err
+	}
+	return paths, matched, nil
+}
+
+const opRun = "run locally"
+
+func checkConflicts(p *plan.Plan, read []runSource, written []runFile) error {
+	if len(written) == 0 {
+		return nil
+	}
 	for _, s := range read {
-		for i, name := range s.names {
-			r, err := newRunFile(s.block, name)
-			if err != nil {
-				return nil, errs.E(errs.Internal, op, "%w", err).At(operator.BlockLocation(s.block, p))
+		for i, r := range parallel.Map(s.names, func(name string) runFile { return newRunFile(s.block, name) }) {
+			if r.err != nil {
+				return errs.E(errs.Internal, opRun, "%w", r.err).At(operator.BlockLocation(s.block, p))
 			}
 			for _, w := range written {
 				if !w.conflictsWith(r) && (i > 0 || !s.wouldRead(w)) {
 					continue
 				}
-				e := errs.E(errs.Invalid, op, "%s %s would overwrite %s, which source %s (%s) reads%s",
+				e := errs.E(errs.Invalid, opRun, "%s %s would overwrite %s, which source %s (%s) reads%s",
 					w.block.Kind, w.block.Name, w.path, r.block.Name, operator.BlockLocation(r.block, p), w.alias(r)).At(operator.BlockLocation(w.block, p))
 				if s.overridden {
 					e = e.WithField("--input " + r.block.Name)
 				}
-				return nil, e.WithHint("write to a different file, so that the input is still there for the next run")
+				return e.WithHint("write to a different file, so that the input is still there for the next run")
 			}
 		}
 	}
 	for i, w := range written {
 		for _, o := range written[:i] {
 			if w.conflictsWith(o) {
-				return nil, errs.E(errs.Invalid, op, "%s %s (%s) and %s %s both write %s%s",
+				return errs.E(errs.Invalid, opRun, "%s %s (%s) and %s %s both write %s%s",
 					o.block.Kind, o.block.Name, operator.BlockLocation(o.block, p), w.block.Kind, w.block.Name, w.path, w.alias(o)).
 					At(operator.BlockLocation(w.block, p)).WithHint("change one of them to write a different file")
 			}
 		}
 	}
-	return paths, nil
+	return nil
 }
 
 // blockError adds the name and the position of a source or output to an error.
@@ -129,12 +147,13 @@ type runFile struct {
 	// resolved is abs, with symlinks resolved if the file does not exist. Otherwise info identifies the file.
 	resolved string
 	matches  func(file string) bool // reports whether a sink with many files may write a file; nil for other blocks
+	err      error                  // why the path cannot be made absolute
 }
 
-func newRunFile(b *plan.Block, path string) (runFile, error) {
+func newRunFile(b *plan.Block, path string) runFile {
 	abs, err := filepath.Abs(path)
 	if err != nil {
-		return runFile{}, err
+		return runFile{err: err}
 	}
 	f := runFile{block: b, path: path, abs: abs, resolved: abs}
 	if len(b.Files) > 0 {
@@ -145,7 +164,7 @@ func newRunFile(b *plan.Block, path string) (runFile, error) {
 		f.resolved = files.ResolveLinks(abs)
 		f.info, _ = os.Stat(f.resolved)
 	}
-	return f, nil
+	return f
 }
 
 // conflictsWith reports whether f and o are the same file.

@@ -13,6 +13,7 @@ func (g *groupResults) moveToPages() error {
 	if g.pages == nil {
 		g.pages = &spill.Pages{Store: g.store}
 	}
+	g.copyParts()
 	defer g.rows.Clear()
 	return g.pages.Append(g.rows)
 }

@@ -31,7 +31,7 @@ type GroupStep struct {
 func Groups(ctx context.Context, s *spill.Sorter, a *spill.Account, step GroupStep) (Results, error) {
 	r, err := s.Read(ctx)
 	g := newGroupResults(ctx, a, step)
-	g.reader = r
+	g.reader, r.Inspect = r, g.groupStarts
 	return g, err
 }
 
@@ -73,95 +73,156 @@ type groupResults struct {
 	account *spill.Account
 	store   *spill.Store
 
-	readBuf     vector.Batch
-	rows        *vector.Batch // rows collected for the next task
-	pages       *spill.Pages  // the earlier rows of that task, if they have outgrown the memory
-	ends        []int32
-	readyTasks  []Task
-	groupRows   int64 // rows seen in the current group
-	keeping     bool  // the previous row was kept
-	changes     []bool
-	free        sync.Pool // the batches of finished tasks
-	pendingRows []int32
-	prevRow     vector.Batch // the last row of the previous batch
-	seq         uint64
+	// The next task has the rows of pages, if they have outgrown the memory, and then those of rows and parts. Its worker
+	// copies the parts, because Next runs under the stage's lock.
+	pages    *spill.Pages
+	rows     *vector.Batch
+	parts    spill.Chunk
+	partRows int
+	ends     []int32
+
+	readyTasks []Task
+	groupRows  int64        // rows seen in the current group
+	keeping    bool         // the previous row was kept
+	free       sync.Pool    // the batches of finished tasks
+	prevRow    vector.Batch // the last row of the previous part
+	seq        uint64
 }
 
 // Next implements Results.
 func (g *groupResults) Next() (Task, error) {
 	for len(g.readyTasks) == 0 {
-		chunk, err := g.reader.Next(batchesPerTask * outputBatchRows)
+		part, err := g.reader.NextPart(math.MaxInt)
 		if errors.Is(err, io.EOF) && g.collected() > 0 {
 			err = g.finishLastTask()
 		} else if err == nil {
-			err = chunk.Each(&g.readBuf, 2*outputBatchRows, g.addBatch)
+			err = g.add(part)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 	task := g.readyTasks[0]
-	g.readyTasks = g.readyTasks[1:]
+	g.readyTasks[0], g.readyTasks = nil, g.readyTasks[1:]
 	return task, nil
+}
+
+// groupStarts returns the places in order, other than 0, at which a group begins.
+func (g *groupResults) groupStarts(b *vector.Batch, order []int32) (starts []int32) {
+	const step = 2048
+	var (
+		keys    vector.Batch
+		changes []bool
+	)
+	for from := 0; from < len(order); from += step {
+		rows := order[from:min(from+step+1, len(order))]
+		keys.Reset(len(b.Cols), len(rows))
+		for _, k := range g.Keys {
+			keys.Own(k.Column).Pick(b.Cols[k.Column], rows)
+		}
+		changes = Changes(changes, &keys, g.Keys)
+		for i, changed := range changes {
+			if changed {
+				starts = append(starts, int32(from+i))
+			}
+		}
+	}
+	return starts
 }
 
 // collected returns the number of rows that have been collected for the next task.
 func (g *groupResults) collected() int {
 	if g.pages == nil {
-		return g.rows.Len
+		return g.rows.Len + g.partRows
 	}
-	return g.pages.Len + g.rows.Len
+	return g.pages.Len + g.rows.Len + g.partRows
 }
 
 // maxGroupRows keeps the row numbers of a task, and the sum of two of them, within 32 bits.
 const maxGroupRows = math.MaxInt32 / 2
 
-func (g *groupResults) addBatch(b *vector.Batch) error {
-	flush := func() {
-		if len(g.pendingRows) > 0 {
-			g.rows.Append(b, g.pendingRows)
+// add divides the next rows among the tasks, and releases p. Its marks are the result of groupStarts.
+func (g *groupResults) add(p spill.Part) error {
+	defer p.Release()
+	// The kept rows that are in no part yet are p.Order[first:first+kept], or with a limit, those of selected.
+	var selected []int32
+	first, kept := 0, 0
+	endPart := func() {
+		rows := p.Order[first : first+kept]
+		if g.Limit.Rows > 0 {
+			rows = selected
 		}
-		g.pendingRows = g.pendingRows[:0]
-	}
-	ties := func(keys []vector.SortKey, i int) bool {
-		prev, row := b, i-1
-		if i == 0 {
-			prev, row = &g.prevRow, 0
+		if kept > 0 {
+			g.parts, g.partRows = append(g.parts, p.Share(rows)), g.partRows+kept
 		}
-		return vector.Compare(keys, b, i, prev, row) == 0
+		first, kept, selected = first+kept, 0, nil
 	}
-	g.changes = Changes(g.changes, b, g.Keys)
-	g.changes[0] = g.groupRows > 0 && !ties(g.Keys, 0)
-	for i, changed := range g.changes {
-		if changed {
-			n := g.collected() + len(g.pendingRows)
+	isNew := g.groupRows > 0 && vector.Compare(g.Keys, p.Rows, int(p.Order[0]), &g.prevRow, 0) != 0
+	for from, next := 0, 0; from < len(p.Order); next, isNew = next+1, true {
+		if isNew {
+			n := g.collected() + kept
 			g.ends, g.groupRows = append(g.ends, int32(n)), 0
 			if n >= batchesPerTask*outputBatchRows {
-				flush()
+				endPart()
 				if err := g.finishTask(); err != nil {
 					return err
 				}
 			}
 		}
-		g.groupRows++
-		g.keeping = g.Limit.Rows == 0 || g.groupRows <= g.Limit.Rows || g.keeping && g.Limit.Ties != nil && ties(g.Limit.Ties, i)
-		if g.keeping {
-			g.pendingRows = append(g.pendingRows, int32(i))
+		to := len(p.Order)
+		if next < len(p.Marks) {
+			to = min(to, int(p.Marks[next]))
 		}
+		rows := p.Order[from:to]
+		if g.Limit.Rows > 0 {
+			rows = rows[:g.keptRows(p.Rows, rows)]
+			selected = append(selected, rows...)
+		}
+		kept, g.groupRows, from = kept+len(rows), g.groupRows+int64(to-from), to
 	}
-	flush()
+	endPart()
 	g.prevRow.Clear()
-	g.prevRow.Append(b, vector.Rows(b.Len)[b.Len-1:])
+	g.prevRow.Append(p.Rows, p.Order[len(p.Order)-1:])
+	return g.limitMemory(p.Rows.Size()/int64(p.Rows.Len) + 1)
+}
+
+// keptRows returns how many of the next rows of the current group the limit keeps.
+func (g *groupResults) keptRows(b *vector.Batch, rows []int32) int {
+	n := int(min(max(g.Limit.Rows-g.groupRows, 0), int64(len(rows))))
+	for g.Limit.Ties != nil && n < len(rows) && (n > 0 || g.keeping) {
+		prev, row := &g.prevRow, 0
+		if n > 0 {
+			prev, row = b, int(rows[n-1])
+		}
+		if vector.Compare(g.Limit.Ties, b, int(rows[n]), prev, row) != 0 {
+			break
+		}
+		n++
+	}
+	g.keeping = n == len(rows)
+	return n
+}
+
+// limitMemory moves the collected rows to pages if they are too large. rowBytes is the average size of a row.
+func (g *groupResults) limitMemory(rowBytes int64) error {
 	if g.collected() > maxGroupRows {
 		return errs.E(errs.Invalid, "", "a single key has more than %d rows", maxGroupRows).WithHint("add a column to key=")
 	}
-	size := g.rows.Size()
+	if g.Limit.Rows > 0 { // A few rows would keep many ranges in memory.
+		g.copyParts()
+	}
+	size := g.rows.Size() + rowBytes*int64(g.partRows)
 	g.account.RecordPeak(size)
 	// Each worker may hold such a batch, and needs about as much again for its results.
 	if g.pages == nil && size <= max(g.account.MaxReserved()/int64(2*max(g.account.Workers, 1)), g.account.WorkerBytes()) {
 		return nil
 	}
 	return g.moveToPages()
+}
+
+func (g *groupResults) copyParts() {
+	g.parts.AppendTo(g.rows)
+	g.parts, g.partRows = nil, 0
 }
 
 func (g *groupResults) finishLastTask() error {
@@ -174,14 +235,19 @@ func (g *groupResults) finishTask() error {
 	if g.pages != nil {
 		return g.finishPages()
 	}
-	rows, ends, seq := g.rows, g.ends, g.seq
-	g.rows, g.ends, g.seq = &vector.Batch{}, nil, seq+uint64(rows.Len/outputBatchRows+1)
+	if g.reader == nil { // The caller of EachGroup reuses its batches.
+		g.copyParts()
+	}
+	rows, parts, ends, seq := g.rows, g.parts, g.ends, g.seq
+	g.seq += uint64(g.collected()/outputBatchRows + 1)
+	g.rows, g.parts, g.partRows, g.ends = &vector.Batch{}, nil, 0, make([]int32, 0, len(ends))
 	if used, ok := g.free.Get().(*vector.Batch); ok {
 		g.rows = used
 		used.Clear()
 	}
 	g.readyTasks = append(g.readyTasks, func(out Output) error {
 		defer g.free.Put(rows)
+		parts.AppendTo(rows)
 		return g.Compute(rows, ends, &rebatcher{Output: out, seq: seq})
 	})
 	return nil
@@ -233,7 +299,14 @@ func GroupOrder(fields []plan.Field, st *plan.Step) (keys []vector.SortKey, err 
 func EachGroup(ctx context.Context, a *spill.Account, step GroupStep, input func(Sink) error, emit Sink) (err error) {
 	g, out := newGroupResults(ctx, a, step), sinkOutput{ctx: ctx, sink: emit}
 	defer func() { err = errors.Join(err, g.store.Close()) }()
-	if err = input(g.addBatch); err == nil && g.collected() > 0 {
+	add := func(b *vector.Batch) error {
+		if b.Len == 0 {
+			return nil
+		}
+		defer g.copyParts()
+		return g.add(spill.Part{Rows: b, Order: vector.Rows(b.Len), Marks: g.groupStarts(b, vector.Rows(b.Len))})
+	}
+	if err = input(add); err == nil && g.collected() > 0 {
 		err = g.finishLastTask()
 	}
 	for i := 0; i < len(g.readyTasks) && err == nil; i++ {

@@ -49,7 +49,7 @@ type Step struct {
 // Task is a sequence of steps that one core performs.
 type Task struct{ Steps []Step }
 
-// Main returns the task of the goroutine that runs a slice's stages.
+// Main returns the task that starts all others. Entering it changes nothing for a goroutine that has a task.
 func Main() *Task {
 	if tracer == nil {
 		return nil

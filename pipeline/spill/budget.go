@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"sync"
 	"sync/atomic"
 
 	"github.com/runink/runink/internal/errs"
@@ -95,38 +94,12 @@ func (a *Account) RecordDiskUsage(n int64) { a.spilled.Store(max(a.spilled.Load(
 // Usage returns the step's peak memory use and the number of bytes that it wrote to disk.
 func (a *Account) Usage() (memory, spilled int64) { return a.peak.Load(), a.spilled.Load() }
 
-// Parallel runs jobs 0 to n-1 on up to Workers goroutines, and stops starting jobs after the first error. It calls
-// newWorker once per goroutine. The returned function runs that goroutine's jobs.
+// Parallel is parallel.Jobs with the budget's workers.
 func (b *Budget) Parallel(ctx context.Context, n int, newWorker func() func(job int) error) error {
-	var (
-		wg         sync.WaitGroup
-		next       atomic.Int64
-		workerErrs = make([]error, min(max(b.Workers, 1), n))
-	)
-	jobs := parallel.NewPool(len(workerErrs))
-	for w := range workerErrs {
+	return parallel.Jobs(ctx, b.Workers, n, func() func(int) error {
 		runJob := newWorker()
-		wg.Go(func() {
-			for job := int(next.Add(1)) - 1; job < n; job = int(next.Add(1)) - 1 {
-				if workerErrs[w] = context.Cause(ctx); workerErrs[w] == nil {
-					jobs.Begin()
-					workerErrs[w] = RecoverLongText(func() error { return runJob(job) })
-					jobs.End()
-				}
-				if workerErrs[w] != nil {
-					next.Store(int64(n))
-				}
-			}
-		})
-	}
-	wg.Wait()
-	jobs.Wait()
-	for _, err := range workerErrs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+		return func(job int) error { return RecoverLongText(func() error { return runJob(job) }) }
+	})
 }
 
 // RecoverLongText calls f and converts a panic with a *vector.LongTextError into an error. Other panics propagate.

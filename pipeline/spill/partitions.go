@@ -31,6 +31,12 @@ type Scatter struct {
 	rows  []int32
 }
 
+// golden remixes a hash, because hash tables use its upper bits directly. Its product with goldenInverse is 1.
+const golden, goldenInverse = 0x9e3779b97f4a7c15, 0xf1de83e19937733d
+
+// HashFor returns a hash that sends a row to the given partition, at depth 0.
+func HashFor(partition int) uint64 { return uint64(partition) << (64 - fanoutBits) * goldenInverse }
+
 // scatterBytes is the amount of data partitioned at a time. The data has to fit in the CPU cache, because the rows
 // of each partition are scattered throughout it.
 const scatterBytes = 2 << 20
@@ -49,7 +55,6 @@ func (p *Partitions) Add(s *Scatter, b *vector.Batch, hashes []uint64) error {
 }
 
 func (p *Partitions) add(s *Scatter, b *vector.Batch, first int, hashes []uint64) error {
-	const golden = 0x9e3779b97f4a7c15 // Remix the hash, because hash tables use its upper bits directly.
 	var ends [Fanout + 1]int32
 	s.parts, s.rows = vector.Sized(s.parts, len(hashes)), vector.Sized(s.rows, len(hashes))
 	for i, h := range hashes {

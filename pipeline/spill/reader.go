@@ -13,6 +13,9 @@ import (
 
 // Reader reads a Sorter's rows in order. It prefetches the next ranges in the background, one per worker.
 type Reader struct {
+	// Inspect, if set before the first read, is called for each range in the background. Part.Marks is its result.
+	Inspect func(rows *vector.Batch, order []int32) []int32
+
 	s          *Sorter
 	cuts       *vector.Batch
 	nextRange  int // index of the next range to load
@@ -24,14 +27,15 @@ type Reader struct {
 
 type rangeLoad struct {
 	Range
-	done *parallel.Future
-	refs atomic.Int32
+	marks []int32
+	done  *parallel.Future
+	refs  atomic.Int32
 }
 
 // Read finishes the sorter and returns a Reader for its rows.
 func (s *Sorter) Read(ctx context.Context) (*Reader, error) {
 	cuts, err := s.Finish(ctx)
-	r := &Reader{s: s, cuts: cuts, remaining: s.Limit, free: make(chan *rangeLoad, 2)}
+	r := &Reader{s: s, cuts: cuts, remaining: s.Limit, free: make(chan *rangeLoad, max(s.store.account.Workers, 2))}
 	if s.Limit == 0 {
 		r.remaining = math.MaxInt64
 	}
@@ -48,7 +52,7 @@ func (s *Sorter) Each(ctx context.Context, f func(*vector.Batch) error) error {
 	const rows = 1024
 	var b vector.Batch
 	for err == nil {
-		var chunk *Chunk
+		var chunk Chunk
 		if chunk, err = r.Next(rows); err == nil {
 			err = chunk.Each(&b, rows, f)
 		}
@@ -60,7 +64,7 @@ func (s *Sorter) Each(ctx context.Context, f func(*vector.Batch) error) error {
 }
 
 func (r *Reader) prefetch() {
-	for ; len(r.prefetched) <= min(r.s.store.account.Workers, 8) && r.nextRange <= r.cuts.Len; r.nextRange++ {
+	for ; r.remaining > 0 && len(r.prefetched) <= r.s.store.account.Workers && r.nextRange <= r.cuts.Len; r.nextRange++ {
 		var l *rangeLoad
 		select {
 		case l = <-r.free:
@@ -70,7 +74,13 @@ func (r *Reader) prefetch() {
 		r.prefetched = append(r.prefetched, l)
 		l.refs.Store(1)
 		number := r.nextRange
-		l.done = parallel.Go(func() error { return r.s.Load(&l.Range, r.cuts, number) })
+		l.done = parallel.Go(func() error {
+			err := r.s.Load(&l.Range, r.cuts, number)
+			if err == nil && r.Inspect != nil {
+				l.marks = r.Inspect(&l.Rows, l.Order)
+			}
+			return err
+		})
 	}
 }
 
@@ -84,61 +94,96 @@ func (r *Reader) release(l *rangeLoad) {
 	}
 }
 
-// Chunk is a sequence of consecutive sorted rows. Different workers can copy the rows out of different chunks
-// concurrently.
-type Chunk struct {
-	r     *Reader
-	parts []chunkPart
-}
+// Part is a sequence of sorted rows of one range. They are valid until Release.
+type Part struct {
+	Rows  *vector.Batch
+	Order []int32
+	Marks []int32 // for the whole range
 
-type chunkPart struct {
+	r    *Reader
 	load *rangeLoad
-	rows []int32
 }
 
-// Next returns the next n rows, or fewer at the end, and then io.EOF. It must not be called concurrently.
-func (r *Reader) Next(n int) (*Chunk, error) {
-	p := &Chunk{r: r}
-	for n = int(min(int64(n), r.remaining)); n > 0; {
-		r.prefetch()
-		if len(r.prefetched) == 0 {
-			break
-		}
+// Share returns a part with other rows of the same range, which must be released too.
+func (p Part) Share(order []int32) Part {
+	if p.load != nil {
+		p.load.refs.Add(1)
+	}
+	p.Order = order
+	return p
+}
+
+// Release allows the range's memory to be reused. A Part that no Reader has returned owns no memory.
+func (p Part) Release() {
+	if p.load != nil {
+		p.r.release(p.load)
+	}
+}
+
+// NextPart returns at most n rows, and then io.EOF. It must not be called concurrently.
+func (r *Reader) NextPart(n int) (Part, error) {
+	for r.prefetch(); len(r.prefetched) > 0 && r.remaining > 0; r.prefetch() {
 		l := r.prefetched[0]
 		if err := l.done.Wait(); err != nil {
-			return nil, err
+			return Part{}, err
 		}
-		if rows := l.Order[r.offset:min(r.offset+n, len(l.Order))]; len(rows) > 0 {
-			l.refs.Add(1)
-			p.parts = append(p.parts, chunkPart{l, rows})
-			r.offset, n, r.remaining = r.offset+len(rows), n-len(rows), r.remaining-int64(len(rows))
-		}
+		rows := l.Order[r.offset:]
+		rows = rows[:min(int64(len(rows)), int64(n), r.remaining)]
+		p := Part{Rows: &l.Rows, Marks: l.marks, r: r, load: l}.Share(rows)
+		r.offset, r.remaining = r.offset+len(rows), r.remaining-int64(len(rows))
 		if r.offset == len(l.Order) {
 			r.prefetched[0] = nil
 			r.prefetched, r.offset = r.prefetched[1:], 0
 			r.release(l)
 		}
+		if len(rows) > 0 {
+			return p, nil
+		}
+		p.Release()
 	}
-	if len(p.parts) == 0 {
-		return nil, io.EOF
+	return Part{}, io.EOF
+}
+
+// Chunk is a sequence of sorted rows. Different workers can copy the rows out of different chunks concurrently.
+type Chunk []Part
+
+// Next returns the next n rows, or fewer at the end, and then io.EOF. It must not be called concurrently.
+func (r *Reader) Next(n int) (c Chunk, _ error) {
+	for n > 0 {
+		p, err := r.NextPart(n)
+		if errors.Is(err, io.EOF) && len(c) > 0 {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		c, n = append(c, p), n-len(p.Order)
 	}
-	return p, nil
+	return c, nil
+}
+
+// AppendTo appends the rows to b, and then releases the chunk.
+func (c Chunk) AppendTo(b *vector.Batch) {
+	for _, p := range c {
+		b.Append(p.Rows, p.Order)
+		p.Release()
+	}
 }
 
 // Each calls f with successive batches of n rows, and then releases the chunk. The last batch may be smaller. b is
 // used as storage for the batches.
-func (p *Chunk) Each(b *vector.Batch, n int, f func(*vector.Batch) error) error {
+func (c Chunk) Each(b *vector.Batch, n int, f func(*vector.Batch) error) error {
 	b.Clear()
-	for i, part := range p.parts {
-		for rows := part.rows; len(rows) > 0; {
+	for i, part := range c {
+		for rows := part.Order; len(rows) > 0; {
 			next := rows[:min(n-b.Len, len(rows))]
 			rows = rows[len(next):]
 			if len(next) == n {
-				b.Pick(&part.load.Rows, next, nil)
+				b.Pick(part.Rows, next, nil)
 			} else {
-				b.Append(&part.load.Rows, next)
+				b.Append(part.Rows, next)
 			}
-			if b.Len < n && i < len(p.parts)-1 {
+			if b.Len < n && i < len(c)-1 {
 				continue
 			}
 			if err := f(b); err != nil {
@@ -146,7 +191,7 @@ func (p *Chunk) Each(b *vector.Batch, n int, f func(*vector.Batch) error) error 
 			}
 			b.Clear()
 		}
-		p.r.release(part.load)
+		part.Release()
 	}
 	return nil
 }

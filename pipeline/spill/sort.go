@@ -186,7 +186,9 @@ func (s *Sorter) Finish(ctx context.Context) (*vector.Batch, error) {
 	})
 	s.writers = nil
 	for maxRuns := int(max(a.WorkerBytes()/s.blockBytes(), 16)); err == nil && len(s.runs) > maxRuns; {
-		groups := slices.Collect(slices.Chunk(s.runs, maxRuns))
+		// The groups must be few enough to merge, and should be numerous enough to keep all workers busy.
+		size := max((len(s.runs)+maxRuns-1)/maxRuns, len(s.runs)/(2*max(a.Workers, 1)))
+		groups := slices.Collect(slices.Chunk(s.runs, min(size, maxRuns)))
 		s.runs = make([]*run, len(groups))
 		err = a.Parallel(ctx, len(groups), func() func(int) error {
 			return func(i int) (err error) {

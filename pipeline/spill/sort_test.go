@@ -44,7 +44,7 @@ func sortNumbers(t *testing.T, budget *Budget, numbers []int64, limit int64) (po
 	}
 	defer r.Close()
 	for err == nil {
-		var chunk *Chunk
+		var chunk Chunk
 		if chunk, err = r.Next(1000); err != nil {
 			break
 		}

@@ -1,7 +1,7 @@
 package spill
 
 import (
-	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 
@@ -16,14 +16,20 @@ type Store struct {
 	op        string // operation name for errors
 	heldBytes atomic.Int64
 
+	// files lets several workers write at a time. The later files are used only while the earlier ones are busy.
+	files [8]storeFile
+}
+
+type storeFile struct {
 	mu   sync.RWMutex
-	file scratch.File // nil until a block does not fit in memory
+	file scratch.File // nil until the first block
 	end  int64
 }
 
 // Block is a handle for a set of rows in a Store. Row origins are not stored.
 type Block struct {
 	words  []int64 // nil for a block on disk
+	file   *storeFile
 	offset int64
 	Bytes  int64
 	Rows   int
@@ -49,6 +55,8 @@ const (
 	sizeShift = 8
 )
 
+func kindIn(header int64) vector.Kind { return vector.Kind(uint8(header) >> kindShift) }
+
 func wordsFor(bytes int) int { return (bytes + 7) / 8 }
 
 // Put stores the given rows of b as a block, or all rows if rows is nil.
@@ -66,8 +74,10 @@ func (s *Store) Put(buf *Buffer, b *vector.Batch, rows []int32) (Block, error) {
 	}
 	buf.words = vector.Sized(buf.words, size)
 	encode(buf.words, b, rows)
+	block.file = s.lockFile()
+	defer block.file.mu.Unlock()
 	var err error
-	block.offset, err = s.write(vector.Cast[byte](buf.words))
+	block.offset, err = s.write(block.file, vector.Cast[byte](buf.words))
 	return block, errs.Wrap(s.op, err)
 }
 
@@ -123,18 +133,27 @@ func encode(dst []int64, b *vector.Batch, rows []int32) {
 	}
 }
 
-func (s *Store) write(p []byte) (offset int64, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.file == nil {
-		if s.file, err = s.account.Disk.New(); err != nil {
+func (s *Store) lockFile() *storeFile {
+	for i := range s.files {
+		if s.files[i].mu.TryLock() {
+			return &s.files[i]
+		}
+	}
+	f := &s.files[rand.IntN(len(s.files))]
+	f.mu.Lock()
+	return f
+}
+
+func (s *Store) write(f *storeFile, p []byte) (offset int64, err error) {
+	if f.file == nil {
+		if f.file, err = s.account.Disk.New(); err != nil {
 			return 0, err
 		}
 	}
-	if _, err := s.file.WriteAt(p, s.end); err != nil {
+	if _, err := f.file.WriteAt(p, f.end); err != nil {
 		return 0, err
 	}
-	offset, s.end = s.end, s.end+int64(len(p))
+	offset, f.end = f.end, f.end+int64(len(p))
 	s.account.spilled.Add(int64(len(p)))
 	return offset, nil
 }
@@ -145,9 +164,9 @@ func (s *Store) Get(buf *Buffer, block Block) (*vector.Batch, error) {
 	if src == nil {
 		buf.words = vector.Sized(buf.words, int(block.Bytes/8))
 		src = buf.words
-		s.mu.RLock()
-		_, err := s.file.ReadAt(vector.Cast[byte](src), block.offset)
-		s.mu.RUnlock()
+		block.file.mu.RLock()
+		_, err := block.file.file.ReadAt(vector.Cast[byte](src), block.offset)
+		block.file.mu.RUnlock()
 		if err != nil {
 			return nil, errs.E(errs.Internal, s.op, "%w", err)
 		}
@@ -164,7 +183,7 @@ func decode(b *vector.Batch, src []int64, n int) {
 			continue
 		}
 		v := b.Own(i)
-		v.Reset(vector.Kind(uint8(header)>>kindShift), 0)
+		v.Reset(kindIn(header), 0)
 		v.BorrowWords(src[:n])
 		src = src[n:]
 		if header&hasHigh != 0 {
@@ -205,14 +224,15 @@ func (s *Store) Free(blocks []Block) {
 }
 
 // Close releases the store's memory and disk space. It may be called more than once.
-func (s *Store) Close() error {
+func (s *Store) Close() (err error) {
 	s.account.Release(s.heldBytes.Swap(0))
-	f := s.file
-	s.file, s.end = nil, 0
-	if f == nil {
-		return nil
+	for i := range s.files {
+		if f := &s.files[i]; f.file != nil {
+			err = errs.Join(err, f.file.Close())
+			f.file, f.end = nil, 0
+		}
 	}
-	return f.Close()
+	return err
 }
 
 // Total returns the total size in bytes and the total row count of blocks.
@@ -221,55 +241,4 @@ func Total(blocks []Block) (bytes int64, rows int) {
 		bytes, rows = bytes+b.Bytes, rows+b.Rows
 	}
 	return bytes, rows
-}
-
-// Concat concatenates the rows of blocks into b, allocating the estimated final size up front.
-func (s *Store) Concat(b *vector.Batch, blocks []Block) error {
-	return s.concat(b, blocks, func(columns []int) error { return s.concatColumns(b, blocks, columns) })
-}
-
-// ConcatParallel concatenates the rows of blocks into b, with the workers copying the columns in parallel.
-func (s *Store) ConcatParallel(ctx context.Context, b *vector.Batch, blocks []Block) error {
-	if s.file != nil { // every worker would have to read all spilled blocks
-		return s.Concat(b, blocks)
-	}
-	return s.concat(b, blocks, func(columns []int) error {
-		return s.account.Parallel(ctx, len(columns), func() func(int) error {
-			return func(i int) error { return s.concatColumns(b, blocks, columns[i:i+1]) }
-		})
-	})
-}
-
-// concat gives b empty, preallocated columns and calls fill to populate them.
-func (s *Store) concat(b *vector.Batch, blocks []Block, fill func(columns []int) error) error {
-	b.Clear()
-	if len(blocks) == 0 {
-		return nil
-	}
-	first, err := s.Get(&Buffer{}, blocks[0])
-	if err != nil {
-		return err
-	}
-	var columns []int
-	bytes, rows := Total(blocks)
-	b.Reset(len(first.Cols), rows)
-	for i, src := range first.Cols {
-		if src == nil {
-			continue
-		}
-		v := b.Own(i)
-		v.Reset(src.Kind, rows)
-		v.N, v.Data = v.N[:0], vector.Sized(v.Data, int(float64(bytes)*float64(len(src.Data))/float64(first.Size())*1.05))[:0]
-		columns = append(columns, i)
-	}
-	return fill(columns)
-}
-
-func (s *Store) concatColumns(b *vector.Batch, blocks []Block, columns []int) error {
-	return s.Each(&Buffer{}, blocks, func(src *vector.Batch) error {
-		for _, i := range columns {
-			b.Cols[i].Append(src.Cols[i], nil)
-		}
-		return nil
-	})
 }

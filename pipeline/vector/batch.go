@@ -191,6 +191,10 @@ func (b *Batch) Keep(src *Batch, rows []int32, used []bool) *Batch {
 // Slice makes the batch a view of the rows [from, to) of src.
 func (b *Batch) Slice(src *Batch, from, to int) {
 	b.ResetFromRows(src, Rows(to)[from:], len(src.Cols))
+	b.sliceColumns(src, from, to)
+}
+
+func (b *Batch) sliceColumns(src *Batch, from, to int) {
 	for i, c := range src.Cols {
 		if c != nil {
 			b.Own(i).Slice(c, from, to)

@@ -69,7 +69,7 @@ func (t *KeyTable) Reserve(n int) {
 	if size < 18 { // Small tables grow in larger steps, which avoids rehashing and wastes little memory.
 		size += size & 1
 	}
-	t.slots, t.shift = Grown(t.slots[:0], 1<<size), uint(64-size)
+	t.slots, t.shift = Zeros(t.slots, 1<<size), uint(64-size)
 	for number, h := range t.Hashes {
 		s := h >> t.shift
 		for t.slots[s] != 0 {
@@ -148,7 +148,8 @@ func (t *KeyTable) Adopt(keys *Batch) (insert func(p *Probe, from int, numbers [
 	t.Keys.setCanonical(keys.Cols, keys.Len)
 	slots, shift, mask := t.slots, t.shift&63, uint64(len(t.slots)-1)
 	return func(p *Probe, from int, numbers []int32) {
-		p.Keys.Slice(&t.Keys, from, from+len(numbers))
+		p.Keys.Reset(len(t.Keys.Cols), len(numbers))
+		p.Keys.sliceColumns(&t.Keys, from, from+len(numbers))
 		p.hashes = Hash(p.hashes, p.Keys.Cols, len(numbers))
 		for _, h := range p.hashes { // prefetch the slots
 			p.prefetchSum += atomic.LoadUint64(&slots[h>>shift])

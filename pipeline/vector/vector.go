@@ -80,6 +80,16 @@ func Sized[T any](s []T, n int) []T {
 	return s[:n]
 }
 
+// Zeros returns n zeros, in the memory of s if it is large enough. New memory is left untouched, so the page faults
+// fall to the workers that fill it.
+func Zeros[T any](s []T, n int) []T {
+	if cap(s) < n {
+		return make([]T, n)
+	}
+	clear(s[:n])
+	return s[:n]
+}
+
 // Grown extends s with zeros to length n.
 func Grown[T any](s []T, n int) []T {
 	oldLen := len(s)

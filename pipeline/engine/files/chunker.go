@@ -34,12 +34,19 @@ type chunker struct {
 	pool     *sync.Pool // of *[]byte
 }
 
-// newChunker returns a chunker that continues after the head of a text. base is the offset of the text's first byte,
-// and skipped is the number of bytes before the head.
-func newChunker(in *lookahead, t *format.Text, base, skipped int64, pool *sync.Pool) *chunker {
+// newChunker returns a chunker that continues after the head of a text. skipped is the number of bytes before the head.
+func newChunker(in *lookahead, t *format.Text, skipped int64, pool *sync.Pool) *chunker {
 	return &chunker{
-		r: in.rest, findRecordEnd: t.Next, base: base, off: base + skipped + int64(t.Start), buffered: in.head.Data[t.Start:], eof: in.head.Complete,
+		r: in.rest, findRecordEnd: t.Next, off: skipped + int64(t.Start), buffered: in.head.Data[t.Start:], eof: in.head.Complete,
 		pool: pool,
+	}
+}
+
+// startAt gives the text's first byte the offset base instead of 0.
+func (c *chunker) startAt(base int64) {
+	c.base, c.off = base, c.off+base
+	if c.limit > 0 {
+		c.limit += base
 	}
 }
 

@@ -19,18 +19,18 @@ import (
 
 // ColumnReader reads one columnar file of a source, part by part.
 type ColumnReader struct {
-	in            *Input
-	rd            Reader
-	file          format.ColumnReader
-	temp          scratch.File // holds a copy of the input if it is a pipe
-	base          int64        // offset of the first row
-	rowsSeen      int64        // rows read or skipped so far
-	reread        *rereadFile  // rereads rejected rows; nil until the file is open
-	rereadLater   bool         // reread stays usable until the slice ends
-	partsReturned int          // parts returned so far
-	skipped       []Skipped    // row groups skipped since the last chunk
-	empty         bool         // another slice reads the whole file
-	deleted       connector.Positions
+	in          *Input
+	rd          Reader
+	file        format.ColumnReader
+	temp        scratch.File // holds a copy of the input if it is a pipe
+	base        int64        // offset of the first row
+	rowsSeen    int64        // rows read or skipped so far
+	reread      *rereadFile  // rereads rejected rows; nil until the file is open
+	rereadLater bool         // reread stays usable until the slice ends
+	started     bool
+	skipped     []Skipped // row groups skipped since the last chunk
+	empty       bool      // another slice reads the whole file
+	deleted     connector.Positions
 }
 
 // RandomAccess is implemented by Readers that can read at any offset, such as regular files.
@@ -39,8 +39,8 @@ type RandomAccess interface {
 	Size() int64
 }
 
-func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, base int64) (splitReader, error) {
-	c := &ColumnReader{in: in, rd: rd, base: base}
+func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split) (splitReader, error) {
+	c := &ColumnReader{in: in, rd: rd}
 	file, ok := rd.(RandomAccess)
 	if !ok {
 		var err error
@@ -52,7 +52,6 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 	if c.deleted, err = in.deletedRows(ctx, split); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
-	in.recordSnapshot(split)
 	usedColumns := in.sourceFor(split)
 	usedColumns.AcceptsDeferred, usedColumns.LargeParts = true, !in.Slice.FixedBatches
 	if in.Block.Late {
@@ -68,10 +67,8 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 	if c.file, err = in.columnar.Open(usedColumns, file, file.Size()); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
-	c.reread = in.newRereadFile(split, base, in.reopener(ctx, rd, split))
+	c.reread = in.newRereadFile(split, 0, in.reopener(ctx, rd, split))
 	c.reread.file = openFile{file, c.closeFile}
-	_, local := rd.(*fileReader)
-	c.rereadLater = in.reread.add(c.reread, in.store != 0, local)
 	if in.Block.Pushed != nil {
 		in.columnar.(format.RowGroupSkipper).Skip(c.file, func(group *vector.Bounds) bool {
 			by := in.excludedBy(group)
@@ -86,6 +83,13 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split, ba
 		c.restrictTo(split)
 	}
 	return c, nil
+}
+
+func (c *ColumnReader) start(base int64) {
+	c.base, c.reread.base, c.started = base, base, true
+	c.in.recordSnapshot(c.reread.split)
+	_, local := c.rd.(*fileReader)
+	c.rereadLater = c.in.reread.add(c.reread, c.in.store != 0, local)
 }
 
 // excludedBy returns the first step that would drop all rows of a row group, or nil.
@@ -147,7 +151,7 @@ func (c *ColumnReader) bufferToTemp() (RandomAccess, error) {
 }
 
 // next returns a chunk of consecutive parts that share pages, up to the stage's limit. The first chunks are small,
-// so that a small file is still spread over all workers.
+// so that a small input is still spread over all workers.
 func (c *ColumnReader) next(context.Context) (ch Chunk, err error) {
 	if c.empty {
 		return Chunk{}, io.EOF
@@ -157,14 +161,11 @@ func (c *ColumnReader) next(context.Context) (ch Chunk, err error) {
 	if c.in.Block.StopsFor != nil {
 		workers = 2 // the last row that is read must not depend on the number of workers
 	}
-	for limit := min(c.in.partsPerChunk, 1+c.partsReturned/(2*workers)); len(ch.Parts) < limit; c.partsReturned++ {
+	for limit := min(c.in.partsPerChunk, 1+c.in.partsReturned/(2*workers)); len(ch.Parts) < limit; c.in.partsReturned++ {
 		p, err := c.file.Next()
 		ch.Skipped, c.skipped = append(ch.Skipped, c.skipped...), nil
 		if errors.Is(err, io.EOF) && len(ch.Skipped) > 0 {
 			break
-		}
-		if errors.Is(err, io.EOF) {
-			err = cmp.Or(c.rd.Verify(), err)
 		}
 		if err != nil {
 			return Chunk{}, err
@@ -178,12 +179,14 @@ func (c *ColumnReader) next(context.Context) (ch Chunk, err error) {
 	return ch, nil
 }
 
+func (c *ColumnReader) verify() error { return c.rd.Verify() }
+
 func (c *ColumnReader) close() error {
 	var err error
 	if c.file != nil {
 		err = c.file.Close()
 	}
-	if c.reread != nil {
+	if c.started {
 		return errors.Join(err, c.in.reread.finishFile(c.reread))
 	}
 	return errors.Join(err, c.closeFile())

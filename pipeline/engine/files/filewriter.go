@@ -3,10 +3,6 @@ package files
 import (
 	"io"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
-
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -62,28 +58,6 @@ func newContentWriter(b *plan.Block, enc Encoder, w io.Writer) (io.WriteCloser, 
 		add(inner)
 	}
 	return p, nil
-}
-
-// Compressor is a writer that compresses its input. Reset starts a new stream.
-type Compressor interface {
-	io.WriteCloser
-	Reset(w io.Writer)
-}
-
-// Compress returns a Compressor that writes to w. The same input always produces the same bytes.
-func Compress(codec string, w io.Writer) (Compressor, error) {
-	const op = "compress output"
-	switch codec {
-	case "gzip":
-		return gzip.NewWriter(w), nil
-	case "zstd":
-		z, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1)) // higher concurrency would change the output bytes
-		if err != nil {
-			return nil, errs.E(errs.Internal, op, "%w", err)
-		}
-		return z, nil
-	}
-	return nil, errs.E(errs.Unimplemented, op, "this binary does not support compression %q", codec)
 }
 
 // Separator returns the field separator of a sink's CSV file.

@@ -1,8 +1,10 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 )
 
 // File is one open file of an unbounded source. Its offsets start at zero.
@@ -26,7 +28,13 @@ func (in *Input) OpenFile(ctx context.Context, split Split) (*File, error) {
 }
 
 // Next returns the next chunk, or io.EOF. The chunk boundaries are the same every time a file is read.
-func (f *File) Next(ctx context.Context) (Chunk, error) { return f.reader.next(ctx) }
+func (f *File) Next(ctx context.Context) (Chunk, error) {
+	c, err := f.reader.next(ctx)
+	if errors.Is(err, io.EOF) {
+		err = cmp.Or(f.reader.verify(), err)
+	}
+	return c, err
+}
 
 // End returns the offset after the last chunk that Next has returned: in bytes for text, and in rows for a columnar
 // file.

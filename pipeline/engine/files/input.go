@@ -1,6 +1,7 @@
 package files
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -52,6 +53,7 @@ type Input struct {
 	openText      textOpener // nil if columnar is set
 	columnar      format.Columnar
 	partsPerChunk int
+	partsReturned int                         // by the current reader
 	excludes      []func(*vector.Bounds) bool // by element of Block.Pushed
 	reread        Rereader
 	store         int // reread's number among the slice's record stores; 0 if no downstream block rejects rows
@@ -161,7 +163,7 @@ type Chunk struct {
 	// Skipped lists the row groups before Parts that were not read.
 	Skipped []Skipped
 
-	owner *openedSplit // set by SourceReader
+	owner, previous *openedSplit // set by SourceReader
 }
 
 // Skipped is a row group that was not read, because the step By would have dropped its rows.
@@ -182,4 +184,9 @@ func (c *Chunk) Discard() {
 
 // Release tells the chunk's SourceReader that the chunk has been processed. Releasing the last chunk of a split
 // closes the split.
-func (c *Chunk) Release() error { return c.owner.release() }
+func (c *Chunk) Release() error {
+	if c.previous == nil {
+		return c.owner.release()
+	}
+	return errors.Join(c.previous.release(), c.owner.release())
+}

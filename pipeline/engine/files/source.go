@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -62,23 +63,26 @@ type FileSource struct {
 	File *os.File // used instead of Path if not nil; Open takes ownership of it
 	Size int64    // expected size of File; 0 disables the check
 
+	// Matched is the result of MatchFiles for Path, if the caller has it.
+	Matched []string
+
 	keepOpen bool // File is not closed, because refresh= may read it again
 }
 
 // Splits implements Source. Each file is one split.
 func (s *FileSource) Splits(context.Context) ([]Split, error) {
 	if s.File == nil && (plan.HasWildcard(s.Path) || IsDir(s.Path)) {
-		files, err := MatchFiles(s.Path)
-		if err != nil {
-			return nil, err
+		files := s.Matched
+		if files == nil {
+			var err error
+			if files, err = MatchFiles(s.Path); err != nil {
+				return nil, err
+			}
 		}
 		if files[0] != s.Path {
-			splits := make([]Split, len(files))
-			for i, f := range files {
-				splits[i] = Split{Index: i, Size: -1, Name: f, Path: RelativeTo(s.Dir, f)}
-				if fi, err := os.Stat(f); err == nil && fi.Mode().IsRegular() { // otherwise Open reports the error
-					splits[i].Size, splits[i].Seekable = fi.Size(), true
-				}
+			splits := parallel.Map(files, s.splitOf)
+			for i := range splits {
+				splits[i].Index = i
 			}
 			return splits, nil
 		}
@@ -88,6 +92,14 @@ func (s *FileSource) Splits(context.Context) ([]Split, error) {
 		return nil, err
 	}
 	return []Split{{Size: fi.Size(), Seekable: fi.Mode().IsRegular(), Path: RelativeTo(s.Dir, s.Path)}}, nil
+}
+
+func (s *FileSource) splitOf(file string) Split {
+	split := Split{Size: -1, Name: file, Path: RelativeTo(s.Dir, file)}
+	if fi, err := os.Stat(file); err == nil && fi.Mode().IsRegular() { // otherwise Open reports the error
+		split.Size, split.Seekable = fi.Size(), true
+	}
+	return split
 }
 
 func (s *FileSource) stat() (os.FileInfo, error) {

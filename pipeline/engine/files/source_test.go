@@ -30,7 +30,7 @@ func TestChunksDependOnlyOnOffsets(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := newChunker(&lookahead{rest: bytes.NewReader(data)}, f.Text(), 0, 0, new(sync.Pool))
+		c := newChunker(&lookahead{rest: bytes.NewReader(data)}, f.Text(), 0, new(sync.Pool))
 		var all []byte
 		last := int64(-1)
 		for {

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +15,12 @@ import (
 
 // splitReader reads one split of a source.
 type splitReader interface {
+	// start gives the first row its offset. It is called in the order of the splits, before next.
+	start(base int64)
 	// next returns the next chunk, or io.EOF after the last one.
 	next(ctx context.Context) (Chunk, error)
+	// verify is called after next has returned io.EOF. It fails if the split has changed since it was opened.
+	verify() error
 	close() error
 	// notes describes anything unusual that was detected in the split. More notes may appear after the rows have
 	// been read.
@@ -37,6 +42,11 @@ type SourceReader struct {
 	// mayBeEmpty is Share.MayBeEmpty.
 	mayBeEmpty bool
 
+	// finished is the previous split. The next chunk's worker releases it, because Next runs under the stage's lock.
+	finished     *openedSplit
+	ahead        []*openingSplit // for the first elements of splits
+	splitsOpened int
+
 	archive *openArchive
 	spans   []*RecordSpan
 }
@@ -45,9 +55,11 @@ type SourceReader struct {
 // still be processing its chunks while another worker opens the next split.
 type openedSplit struct {
 	splitReader
-	reportNotes func(notes []string)
-	mu          sync.Mutex
-	refs        int // one per chunk in flight, plus one while the SourceReader reads the split
+	in     *Input
+	split  Split
+	isRead bool // all its chunks have been returned
+	mu     sync.Mutex
+	refs   int // one per chunk in flight, plus one while the SourceReader reads the split
 }
 
 func (s *openedSplit) acquire() {
@@ -61,11 +73,17 @@ func (s *openedSplit) release() error {
 	s.refs--
 	last := s.refs == 0
 	s.mu.Unlock()
-	if last {
-		s.reportNotes(s.notes())
-		return s.close()
+	if !last {
+		return nil
 	}
-	return nil
+	s.in.reportNotes(s.split, s.notes())
+	var err error
+	if s.isRead {
+		if err = s.verify(); err != nil {
+			err = inFile(s.split, err)
+		}
+	}
+	return errors.Join(err, s.close())
 }
 
 // Listing is the result of listing a bounded source.
@@ -118,10 +136,10 @@ func (in *Input) Read(ctx context.Context, partsPerChunk int) (*SourceReader, er
 }
 
 func (in *Input) read(ctx context.Context, share Share, shared bool, partsPerChunk int) (*SourceReader, error) {
-	in.partsPerChunk = partsPerChunk
+	in.partsPerChunk, in.partsReturned = partsPerChunk, 0
 	s := &SourceReader{in: in, splits: share.Splits, shared: shared, mayBeEmpty: share.MayBeEmpty}
 	if err := s.open(ctx); err != nil {
-		return nil, errors.Join(err, s.closeArchive())
+		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
@@ -141,7 +159,7 @@ func (s *SourceReader) open(ctx context.Context) error {
 			}
 			continue
 		}
-		cur, err := s.in.openSplit(ctx, split, s.base)
+		cur, err := s.openNext(ctx, split)
 		if errors.Is(err, format.ErrEmpty) && (len(s.splits) > 0 || s.sawData || s.mayBeEmpty) {
 			s.in.reportNotes(split, []string{format.ErrEmpty.Error()})
 			continue
@@ -149,7 +167,7 @@ func (s *SourceReader) open(ctx context.Context) error {
 		if err != nil {
 			return inFile(split, err)
 		}
-		s.cur, s.sawData = &openedSplit{splitReader: cur, refs: 1, reportNotes: func(notes []string) { s.in.reportNotes(split, notes) }}, true
+		s.cur, s.sawData = &openedSplit{splitReader: cur, refs: 1, in: s.in, split: split}, true
 		if text, ok := cur.(*TextReader); ok && text.span != nil {
 			text.span.Split, s.spans = split.Index, append(s.spans, text.span)
 		}
@@ -166,28 +184,41 @@ func (s *SourceReader) Next(ctx context.Context) (Chunk, error) {
 		c, err := s.cur.next(ctx)
 		if err == nil {
 			s.cur.acquire()
-			c.owner = s.cur
+			c.owner, c.previous, s.finished = s.cur, s.finished, nil
 			return c, nil
 		}
 		if !errors.Is(err, io.EOF) {
 			return c, inFile(s.split, err)
 		}
-		s.base = s.cur.end()
-		last := s.cur
-		s.cur = nil
-		if err := errors.Join(last.release(), s.open(ctx)); err != nil {
+		err = s.releaseFinished()
+		s.base, s.cur.isRead = s.cur.end(), true
+		s.finished, s.cur = s.cur, nil
+		if len(s.ahead) == 0 {
+			err = errors.Join(err, s.releaseFinished())
+		}
+		if err := errors.Join(err, s.open(ctx)); err != nil {
 			return Chunk{}, err
 		}
 	}
-	return Chunk{}, io.EOF
+	return Chunk{}, cmp.Or(s.releaseFinished(), io.EOF)
+}
+
+func (s *SourceReader) releaseFinished() error {
+	finished := s.finished
+	if finished == nil {
+		return nil
+	}
+	s.finished = nil
+	return finished.release()
 }
 
 // Close closes the current split, once all its chunks have been released.
 func (s *SourceReader) Close() error {
-	if s.cur == nil {
-		return s.closeArchive()
+	var err error
+	if s.cur != nil {
+		err = s.cur.release()
 	}
-	return errors.Join(s.cur.release(), s.closeArchive())
+	return errors.Join(err, s.releaseFinished(), s.closeAhead(), s.closeArchive())
 }
 
 // inFile adds the file name to an error if the source has several files.

@@ -29,12 +29,21 @@ type TextReader struct {
 
 // openSplit opens a split for reading. Its first row gets the offset base.
 func (in *Input) openSplit(ctx context.Context, split Split, base int64) (splitReader, error) {
+	r, err := in.prepareSplit(ctx, split)
+	if err == nil {
+		r.start(base)
+	}
+	return r, err
+}
+
+// prepareSplit does the part of openSplit that does not depend on the earlier splits.
+func (in *Input) prepareSplit(ctx context.Context, split Split) (splitReader, error) {
 	if split.isLocal() {
 		rd, err := new(FileSource).Open(ctx, split, 0)
 		if err != nil {
 			return nil, err
 		}
-		return in.newColumnReader(ctx, rd, split, base)
+		return in.newColumnReader(ctx, rd, split)
 	}
 	isColumnar := in.columnar != nil
 	if src, ok := in.Source.(RangeSource); ok && isColumnar && split.Seekable {
@@ -42,7 +51,7 @@ func (in *Input) openSplit(ctx context.Context, split Split, base int64) (splitR
 		if err != nil {
 			return nil, err
 		}
-		return in.newColumnReader(ctx, rd, split, base)
+		return in.newColumnReader(ctx, rd, split)
 	}
 	open, opts := func() (Reader, error) { return in.Source.Open(ctx, split, 0) }, in.Block.FileOptions()
 	if split.member != nil {
@@ -53,10 +62,10 @@ func (in *Input) openSplit(ctx context.Context, split Split, base int64) (splitR
 		return nil, err
 	}
 	if isColumnar {
-		return in.newColumnReader(ctx, rd, split, base)
+		return in.newColumnReader(ctx, rd, split)
 	}
 	s := &TextReader{in: in, rd: rd, size: split.Size}
-	if err := s.open(&opts, split.Path, base); err != nil {
+	if err := s.open(&opts, split.Path); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
 	if split.To > 0 {
@@ -69,7 +78,7 @@ func (in *Input) openSplit(ctx context.Context, split Split, base int64) (splitR
 
 // restrictTo limits the reader to the records that start in a byte range of the split. If the text cannot be read
 // from an arbitrary offset, the slice that was assigned the first range reads the entire text, and the other slices
-// read nothing.
+// read nothing. It is called before start.
 func (s *TextReader) restrictTo(ctx context.Context, part Split) error {
 	c := s.chunks
 	if !s.canSeek() || !s.description.Lines && part.Start.Mode == StartAtLine {
@@ -78,11 +87,11 @@ func (s *TextReader) restrictTo(ctx context.Context, part Split) error {
 		}
 		return nil
 	}
-	c.limit = c.base + part.To
+	c.limit = part.To
 	if !s.description.Lines {
-		s.span = &RecordSpan{Start: c.off - c.base}
+		s.span = &RecordSpan{Start: c.off}
 	}
-	if part.From <= c.off-c.base && part.Start.Mode != StartAtOffset { // the range includes the end of the header
+	if part.From <= c.off && part.Start.Mode != StartAtOffset { // the range includes the end of the header
 		return nil
 	}
 	// Start one byte early. If a record starts exactly at the start of the range, the line break that ends the
@@ -114,7 +123,7 @@ func (s *TextReader) restrictTo(ctx context.Context, part Split) error {
 		return errs.WrapAs(errs.Unavailable, "read source", err)
 	}
 	c.r, c.buffered, c.consumed, c.eof = in, nil, 0, false
-	c.off = c.base + before + skipped
+	c.off = before + skipped
 	if s.span != nil {
 		s.span.Start = before + skipped
 	}
@@ -136,7 +145,7 @@ func skipLine(in *bufio.Reader) (int64, error) {
 	}
 }
 
-func (s *TextReader) open(opts *plan.ReadOptions, path string, base int64) error {
+func (s *TextReader) open(opts *plan.ReadOptions, path string) error {
 	var err error
 	if s.text, err = plaintext.OpenFor(s.rd, opts, s.in.Block.Fields); err != nil {
 		return err
@@ -150,12 +159,16 @@ func (s *TextReader) open(opts *plan.ReadOptions, path string, base int64) error
 	if s.description, err = s.in.openText(in); err != nil {
 		return err
 	}
+	s.chunks = newChunker(in, s.description.Text, s.text.Base, &s.in.buffers)
+	s.openNotes, s.lateNotes = append(s.text.Notes, s.description.Notes...), &s.text.LateNotes
+	return nil
+}
+
+func (s *TextReader) start(base int64) {
+	s.chunks.startAt(base)
 	if s.description.layout != "" {
 		s.in.Layouts.Add(s.in.Block.Name, FileLayout{base, s.description.layout})
 	}
-	s.chunks = newChunker(in, s.description.Text, base, s.text.Base, &s.in.buffers)
-	s.openNotes, s.lateNotes = append(s.text.Notes, s.description.Notes...), &s.text.LateNotes
-	return nil
 }
 
 func (s *TextReader) notes() []string {
@@ -177,6 +190,9 @@ func (s *TextReader) next(context.Context) (Chunk, error) {
 	}
 	return Chunk{Text: s, Data: data, Base: base}, err
 }
+
+// verify does nothing, because next has read all bytes, and has verified them.
+func (*TextReader) verify() error { return nil }
 
 func (s *TextReader) close() error {
 	if s.rd == nil {

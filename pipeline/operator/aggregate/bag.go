@@ -17,6 +17,8 @@ type bag struct {
 	groups int
 	log    vector.Batch    // used unless the mode is distinctValues
 	set    vector.KeyTable // used if the mode is distinctValues
+	// counted has the number of each group's values that were counted in other tables. It may be shorter than groups.
+	counted []int64
 
 	repeats  repeatFilter
 	incoming vector.Batch
@@ -60,6 +62,7 @@ func (b *bag) resize(groups int) {
 	if groups == 0 {
 		b.log.Clear()
 		b.set.Clear()
+		b.counted = b.counted[:0]
 	}
 }
 

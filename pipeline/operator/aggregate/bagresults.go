@@ -13,6 +13,7 @@ import (
 func (b *bag) counts(out *vector.Vector) {
 	out.Reset(vector.Int, b.groups)
 	clear(out.N)
+	copy(out.N, b.counted)
 	if b.set.Len() > 0 {
 		for _, g := range b.set.Keys.Cols[groupColumn].N {
 			out.N[g]++

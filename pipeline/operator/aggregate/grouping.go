@@ -54,7 +54,8 @@ type Grouping struct {
 	export, exportMerged operator.Sink // set in a task; see split.go
 	// countedSets and readSets list the sets of distinct values whose size or whose values a call needs.
 	countedSets, readSets []int
-	importedCounts        map[int]int64 // by state; see splitsets.go
+	decideOnSets          sync.Once
+	dividesSets           bool // see splitsets.go
 
 	mu     sync.Mutex
 	tables []*groupTable
@@ -118,7 +119,8 @@ func (t *groupTable) save() *vector.Batch {
 	return &vector.Batch{Cols: cols, Len: t.keys.Len()}
 }
 
-func (t *groupTable) merge(saved *vector.Batch, keyCount int) {
+// merge adds a saved table, and returns the group of each row.
+func (t *groupTable) merge(saved *vector.Batch, keyCount int) []int32 {
 	groups, newGroupRows := t.keys.Add(&t.probe, saved.Cols[:keyCount], saved.Len)
 	t.resize()
 	for _, row := range newGroupRows {
@@ -128,6 +130,7 @@ func (t *groupTable) merge(saved *vector.Batch, keyCount int) {
 		t.firstPositions.N[groups[i]] = min(t.firstPositions.N[groups[i]], position)
 	}
 	t.mergeStates(groups, saved.Cols[keyCount+1:])
+	return groups
 }
 
 func (t *groupTable) mergeStates(groups []int32, stateColumns []*vector.Vector) {
@@ -191,7 +194,7 @@ func (g *Grouping) tableOf(worker int) *groupTable {
 func (g *Grouping) flushIfFull(t *groupTable, policy *flushPolicy, rows int) error {
 	size := t.size()
 	g.account.RecordPeak(size)
-	if !policy.shouldFlush(size, g.account.WorkerBytes(), rows, t.keys.Len()) {
+	if !policy.shouldFlush(size, g.account.WorkerBytes(), rows, t.keys.Len()+g.dividedValues(t)) {
 		return nil
 	}
 	return g.flushToPartitions(t)
@@ -242,6 +245,9 @@ func (g *Grouping) flushToPartitions(t *groupTable) error {
 		return g.export(g.exportedRows(t))
 	}
 	g.partitioned.Store(true)
+	if g.shouldDivideSets(t) {
+		return g.partitionDivided(t)
+	}
 	return g.partitions.Add(&t.scatter, t.save(), t.keys.Hashes)
 }
 
@@ -283,34 +289,59 @@ func (g *Grouping) Seal(ctx context.Context) error {
 		return err
 	}
 	clear(tables)
-	err = g.account.Parallel(ctx, spill.Fanout, func() func(int) error {
-		t, w := g.newTable(), g.results.Writer()
-		return func(i int) error { return g.mergePartition(t, w, &g.partitions, i) }
+	partitions, merge := &g.partitions, func(t *groupTable, saved *vector.Batch) { t.merge(saved, len(g.keys)) }
+	if g.dividesSets {
+		if partitions, err = g.countPartitions(ctx, merge); err != nil {
+			return err
+		}
+		merge = g.mergeCounted
+	}
+	err = g.mergePartitions(ctx, partitions, merge, func() func(*groupTable) error {
+		w := g.results.Writer()
+		return func(t *groupTable) error { return g.finish(t, w) }
 	})
 	return errors.Join(err, g.partitions.Store.Close())
 }
 
+// partitionMerger is one worker's state for merging partitions.
+type partitionMerger struct {
+	*Grouping
+	table *groupTable
+	buf   spill.Buffer
+	merge func(t *groupTable, saved *vector.Batch)
+	done  func(*groupTable) error
+}
+
+// mergePartitions merges each partition into a table, and passes that to a worker's function of newWorker.
+func (g *Grouping) mergePartitions(ctx context.Context, p *spill.Partitions, merge func(*groupTable, *vector.Batch), newWorker func() func(*groupTable) error) error {
+	return g.account.Parallel(ctx, spill.Fanout, func() func(int) error {
+		m := &partitionMerger{Grouping: g, table: g.newTable(), merge: merge, done: newWorker()}
+		return func(i int) error { return m.mergePartition(p, i) }
+	})
+}
+
 var errTooLarge = errors.New("partition does not fit in memory")
 
-func (g *Grouping) mergePartition(t *groupTable, w *spill.SortWriter, p *spill.Partitions, i int) error {
+func (m *partitionMerger) mergePartition(p *spill.Partitions, i int) error {
 	defer p.Store.Free(p.Blocks[i])
+	t := m.table
 	t.clear()
-	err := p.Store.Each(&spill.Buffer{}, p.Blocks[i], func(b *vector.Batch) error {
-		t.merge(b, len(g.keys))
-		if t.size() > 2*g.account.WorkerBytes() && t.keys.Len() > 1 && p.Depth < spill.MaxDepth {
+	err := p.Store.Each(&m.buf, p.Blocks[i], func(b *vector.Batch) error {
+		m.merge(t, b)
+		if t.size() > 2*m.account.WorkerBytes() && t.keys.Len() > 1 && p.Depth < spill.MaxDepth {
 			return errTooLarge
 		}
 		return nil
 	})
 	if err == nil {
-		return g.finish(t, w)
+		return m.done(t)
 	}
 	if !errors.Is(err, errTooLarge) {
 		return err
 	}
-	subpartitions, err := p.Repartition(p.Blocks[i], g.keyColumns())
+	subpartitions, err := p.Repartition(p.Blocks[i], m.keyColumns())
 	for k := 0; k < spill.Fanout && err == nil; k++ {
-		err = g.mergePartition(t, w, subpartitions, k)
+		err = m.mergePartition(subpartitions, k)
 	}
 	return err
 }
@@ -322,7 +353,7 @@ func (g *Grouping) finish(t *groupTable, w *spill.SortWriter) error {
 	}
 	g.hasGroups.Store(true)
 	if g.exportMerged != nil && len(g.keys) == 0 {
-		return g.exportMerged(g.countedRow(t))
+		return g.exportMerged(g.countedRows(t))
 	}
 	rows, err := g.rowsOf(t)
 	if err != nil {

@@ -26,7 +26,7 @@ func (g *Grouping) Import(number int) operator.Sink {
 		}
 		t.merge(saved, len(g.keys))
 		mergedRows += saved.Len
-		if t.keys.Len() >= manyGroups && mergedRows < t.keys.Len()*9/8 {
+		if t.keys.Len() >= manyGroups && mergedRows < t.keys.Len()*9/8 && !g.shouldDivideSets(t) {
 			t.bypass = &spill.PartitionWriter{To: &g.partitions, Keys: g.keyColumns()}
 			return g.flushToPartitions(t)
 		}
@@ -44,13 +44,13 @@ func (g *Grouping) Ranges() []vector.SortKey {
 
 // MergeKeys implements operator.Merger.
 func (g *Grouping) MergeKeys() []int {
-	if len(g.dividedSets()) > 0 {
+	if g.exportsBuckets() {
 		return []int{bucketColumn}
 	}
 	return g.keyColumns()
 }
 
-// ExportMerged implements operator.Merger. The merged rows are those of rowsOf or countedRow.
+// ExportMerged implements operator.Merger. The merged rows are those of rowsOf or countedRows.
 func (g *Grouping) ExportMerged(sink operator.Sink) []vector.SortKey {
 	g.exportMerged = sink
 	if len(g.keys) == 0 {

@@ -1,12 +1,8 @@
 package join
 
 import (
-	"cmp"
-	"context"
 	"math/bits"
-	"slices"
 
-	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -67,114 +63,15 @@ type searchBuffers struct {
 // indexBytes is the approximate memory that an index needs per row, excluding its copy of the keys.
 const indexBytes = 32
 
-// keysPerChunk is the number of keys inserted into the hash table at a time.
-const keysPerChunk = 2048
-
-// build indexes the rows of b, and may retain them. If withRows is false, the index can only report whether a key
-// exists. If workers is not nil, the insertions run in parallel.
-func (x *index) build(ctx context.Context, workers *spill.Budget, s *searchBuffers, b *vector.Batch, side *side, withRows bool) error {
-	x.words, x.rowLists = nil, rowLists{}
-	x.table.Clear()
-	if b.Len == 0 {
-		return nil
-	}
-	rows := side.matchableRows(&s.matchable, b)
-	keys := &vector.Batch{Cols: b.Columns(nil, side.keys), Len: b.Len}
-	keys = new(vector.Batch).Keep(keys, rows, nil)
-	count := 0
-	if len(keys.Cols) > 0 {
-		count = x.buildDense(keys.Cols[0])
-	}
-	if len(keys.Cols) > 1 {
-		if count > 16*len(x.words) { // so many bits are set that the bitmap would filter out few rows
-			x.words = nil
-		}
-		count = 0
-	}
-	if !withRows {
-		for from := 0; count == 0 && from < keys.Len; from += keysPerChunk {
-			s.chunk.Slice(keys, from, min(from+keysPerChunk, keys.Len))
-			x.table.Add(&s.probe, s.chunk.Cols, s.chunk.Len)
-		}
-		return nil
-	}
-	numbers := make([]int32, keys.Len)
-	if count > 0 {
-		x.findDense(numbers, keys.Cols[0])
-		x.rowLists = groupRows(numbers, rows, count)
-		return nil
-	}
-	insert := x.table.Adopt(keys)
-	err := cmp.Or(workers, &spill.Budget{}).Parallel(ctx, (keys.Len+keysPerChunk-1)/keysPerChunk, func() func(int) error {
-		var p vector.Probe
-		return func(i int) error {
-			insert(&p, i*keysPerChunk, numbers[i*keysPerChunk:min((i+1)*keysPerChunk, keys.Len)])
-			return nil
-		}
-	})
-	// If keys repeat, some key numbers are unused. groupRows assumes one row per number if the count equals the
-	// number of rows, so add 1 to the count in that case.
-	x.rowLists = groupRows(numbers, rows, keys.Len+vector.Bit(!slices.Equal(numbers, vector.Rows(keys.Len))))
-	return err
-}
-
-// groupRows groups rows by their key numbers, which are less than count.
-func groupRows(numbers, rows []int32, count int) (p rowLists) {
-	if count == len(rows) && slices.Equal(numbers, rows) {
-		return p
-	}
-	p.rows = make([]int32, len(rows))
-	if count == len(rows) {
-		for i, number := range numbers {
-			p.rows[number] = rows[i]
-		}
-		return p
-	}
-	p.starts = make([]int32, count+2)
-	for _, number := range numbers {
-		p.starts[number+2]++
-	}
-	for i := range count {
-		p.starts[i+2] += p.starts[i+1]
-	}
-	for i, number := range numbers {
-		p.rows[p.starts[number+1]] = rows[i]
-		p.starts[number+1]++
-	}
-	return p
-}
-
-// buildDense builds the bitmap for v and returns the number of distinct values. It returns 0 if the values are not
-// integers in a narrow range.
-func (x *index) buildDense(v *vector.Vector) (count int) {
-	if v.Len() == 0 || v.Kind == vector.Text || v.Kind == vector.Float || len(v.Hi) > 0 {
-		return 0
-	}
-	x.low = slices.Min(v.N)
-	words := uint64(slices.Max(v.N)-x.low)/32 + 1
-	if words > uint64(max(v.Len()*indexBytes/8, min(v.Len()*64, 1<<18))) {
-		return 0
-	}
-	x.words = make([]denseWord, words+1) // the last word is empty and serves all out-of-range keys
-	for _, key := range v.N {
-		at := uint64(key - x.low)
-		x.words[at/32].bits |= 1 << (at % 32)
-	}
-	for i := range x.words {
-		x.words[i].keysBefore = int32(count)
-		count += bits.OnesCount32(x.words[i].bits)
-	}
-	return count
-}
-
-func (x *index) findDense(numbers []int32, keys *vector.Vector) {
+// findDense looks up the keys from row first on.
+func (x *index) findDense(numbers []int32, keys *vector.Vector, first int) {
 	words, low, last := x.words, x.low, uint64(len(x.words)-1)
-	for i, key := range keys.N[:len(numbers)] {
+	for i, key := range keys.N[first : first+len(numbers)] {
 		at := uint64(key - low)
 		w, bit := words[min(at/32, last)], at%32
 		numbers[i] = (w.keysBefore + int32(bits.OnesCount32(w.bits&(1<<bit-1)))) | (int32(w.bits>>bit&1) - 1)
 	}
-	for i, hi := range keys.Hi {
+	for i, hi := range keys.Hi[min(first, len(keys.Hi)):min(first+len(numbers), len(keys.Hi))] {
 		if hi != 0 {
 			numbers[i] = -1
 		}
@@ -237,7 +134,7 @@ func (x *index) find(s *searchBuffers, b *vector.Batch, side *side) matches {
 		if len(s.keys) > 1 {
 			x.findPrefiltered(s, numbers)
 		} else {
-			x.findDense(numbers, s.keys[0])
+			x.findDense(numbers, s.keys[0], 0)
 		}
 	} else {
 		numbers = x.table.Find(&s.probe, s.keys, b.Len)

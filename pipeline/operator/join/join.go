@@ -138,6 +138,11 @@ func (s *side) matchableRows(buf *[]int32, b *vector.Batch) []int32 {
 	return rows
 }
 
+// mayLackKeys reports whether matchableRows has anything to check.
+func (s *side) mayLackKeys(b *vector.Batch) bool {
+	return len(s.emptyIsNull) > 0 || slices.ContainsFunc(s.keys, func(k int) bool { return slices.Contains(b.Cols[k].Null, true) })
+}
+
 func isEmptyText(span int64) bool { return span&vector.MaxText == 0 }
 
 // unmatchMissing sets the key numbers of the rows that matchableRows omits to -1.

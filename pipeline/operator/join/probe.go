@@ -113,7 +113,7 @@ func (p *prober) joinDense(progress *operator.Progress, keys *vector.Vector, out
 	p.rights = vector.Sized(p.rights, len(p.lefts))
 	if !p.existenceOnly() {
 		p.keys.Pick(keys, p.lefts)
-		p.index.findDense(p.rights, &p.keys)
+		p.index.findDense(p.rights, &p.keys, 0)
 		if p.index.rows != nil {
 			vector.Gather(p.rights, p.index.rows, p.rights)
 		}

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"context"
 	"slices"
 
 	"github.com/runink/runink/pipeline/operator"
@@ -42,7 +43,8 @@ const maxListedKeys = 1024
 type keyRanges struct{ low, high vector.Vector }
 
 // recordKeyRanges must be called while the right rows still have their keys.
-func (j *Join) recordKeyRanges() {
+func (j *Join) recordKeyRanges(ctx context.Context) error {
+	p := &passes{ctx: ctx, workers: j.account.Budget}
 	j.keyRanges = make([]*keyRanges, len(j.NeedsMatch()))
 	for k := range j.keyRanges {
 		r := &keyRanges{}
@@ -56,11 +58,13 @@ func (j *Join) recordKeyRanges() {
 			case v.Kind == vector.Text || len(v.Hi) > 0:
 				continue
 			default:
-				r.low, r.high = vector.Vector{Kind: v.Kind, N: []int64{slices.Min(v.N)}}, vector.Vector{Kind: v.Kind, N: []int64{slices.Max(v.N)}}
+				low, high := p.bounds(v.N)
+				r.low, r.high = vector.Vector{Kind: v.Kind, N: []int64{low}}, vector.Vector{Kind: v.Kind, N: []int64{high}}
 			}
 		}
 		j.keyRanges[k] = r
 	}
+	return p.err
 }
 
 // MatchesNone implements operator.KeyFilter.

@@ -180,7 +180,9 @@ func (j *Join) Seal(ctx context.Context) error {
 	if j.keepsRight {
 		j.matched = make([]atomic.Uint32, j.rows.Len/32+1)
 	}
-	j.recordKeyRanges()
+	if err := j.recordKeyRanges(ctx); err != nil {
+		return err
+	}
 	var used vector.Batch // drop the key columns unless the output needs them
 	used.Reset(len(j.rows.Cols), j.rows.Len)
 	for i, v := range j.rows.Cols {

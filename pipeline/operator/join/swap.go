@@ -48,7 +48,7 @@ func (j *Join) rowsWithMatch(ctx context.Context, s *searchBuffers, in *vector.B
 		return vector.Rows(in.Len), nil
 	}
 	w.once.Do(func() {
-		err = w.keyIndex.build(ctx, nil, s, &w.keys, j.keysOnly(), false)
+		err = w.keyIndex.build(ctx, j.account.Budget, s, &w.keys, j.keysOnly(), false)
 		j.account.RecordPeak(w.keys.Size() + indexBytes*int64(w.keys.Len))
 		w.keys = vector.Batch{}
 	})

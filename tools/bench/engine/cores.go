@@ -34,7 +34,8 @@ type coresQuery struct {
 }
 
 // Cores predicts the speed-up of `runink sql` on 64 cores. On a machine with more than two, it also measures the speed-up.
-func Cores(ctx context.Context, b *measure.Bench) error {
+func Cores(ctx context.Context, b *measure.Bench) (err error) {
+	defer func() { err = errors.Join(err, os.RemoveAll(linksDir(b))) }()
 	files, err := filepath.Glob(filepath.Join(b.Root, "tools", "bench", "workloads", "cores", "*.sql"))
 	if err != nil {
 		return err
@@ -178,19 +179,22 @@ func (r *coresRun) addCheck(ctx context.Context, name string) error {
 	return nil
 }
 
+// linksDir is beside the generated files, because a hard link cannot leave its file system.
+func linksDir(b *measure.Bench) string { return filepath.Join(b.Data, "cores-links") }
+
 // linkSales returns a directory with the dimensions, and with a table of sales of the query's size.
 func linkSales(ctx context.Context, b *measure.Bench, q coresQuery) (string, error) {
 	data, err := dataset(ctx, b, "cores-"+strconv.Itoa(q.rows), func() (string, error) { return salesScript(b, q.rows) })
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(b.Dir, "tables")
+	dir := linksDir(b)
 	err = errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Join(dir, "sales"), 0o755))
 	for _, table := range []string{"products.parquet", "stores.parquet", "days.parquet"} {
 		err = errors.Join(err, os.Symlink(filepath.Join(data, table), filepath.Join(dir, table)))
 	}
 	for i := 0; i < q.files && err == nil; i++ {
-		err = os.Symlink(filepath.Join(data, fmt.Sprint(i%differentFiles, ".parquet")), filepath.Join(dir, "sales", fmt.Sprintf("%06d.parquet", i)))
+		err = os.Link(filepath.Join(data, fmt.Sprint(i%differentFiles, ".parquet")), filepath.Join(dir, "sales", fmt.Sprintf("%06d.parquet", i)))
 	}
 	return dir, err
 }

@@ -57,10 +57,12 @@ func (r *Recorder) Main() *parallel.Task { return &r.main }
 // Enter implements parallel.Tracer.
 func (r *Recorder) Enter(t *parallel.Task) {
 	runtime.LockOSThread()
-	if t == &r.main {
+	th := r.current()
+	if t == &r.main && th != nil {
+		t = th.tasks[len(th.tasks)-1]
+	} else if t == &r.main {
 		r.chargeSerialWork()
 	}
-	th := r.current()
 	if th == nil {
 		th = &thread{charged: cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)}
 		r.mu.Lock()
@@ -74,7 +76,7 @@ func (r *Recorder) Enter(t *parallel.Task) {
 func (r *Recorder) Leave() {
 	th := r.current()
 	last := len(th.tasks) - 1
-	if th.tasks[last] == &r.main {
+	if last == 0 && th.tasks[0] == &r.main {
 		r.mainLeft = processTime()
 	}
 	th.tasks = th.tasks[:last]
