@@ -1,6 +1,6 @@
 // Command kernels generates the AVX2 assembly of package pipeline/vector/kernel. `make generate` runs it.
 //
-// Each function works on whole blocks of eight values, and its caller does the rest in Go.
+// Each function does the bulk of its work, such as whole blocks of eight values, and its caller does the rest in Go.
 package main
 
 import (
@@ -15,6 +15,7 @@ func main() {
 	selectRange()
 	widen()
 	maximum()
+	snappy()
 	build.Generate()
 }
 

@@ -9,7 +9,6 @@ import (
 	"math/bits"
 	"sync"
 
-	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 	"github.com/parquet-go/bitpack"
 	"github.com/parquet-go/parquet-go"
@@ -17,6 +16,7 @@ import (
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/vector/kernel"
 )
 
 // maxPage is the maximum decompressed size of a page in bytes. Writers typically target 1 MiB, and DuckDB ends a
@@ -207,10 +207,7 @@ func (s *pageReader) decompress(dst, src []byte) ([]byte, error) {
 			dst, err = d.DecodeAll(src, dst[:0])
 		}
 	case pqformat.Snappy:
-		if n, err := snappy.DecodedLen(src); err != nil || n != size {
-			return nil, fmt.Errorf("page should decompress to %d bytes, got %d: %w", size, n, err)
-		}
-		dst, err = snappy.Decode(dst, src)
+		err = kernel.DecodeSnappy(dst, src)
 	default:
 		dst, err = parquet.LookupCompressionCodec(s.codec).Decode(dst, src)
 	}

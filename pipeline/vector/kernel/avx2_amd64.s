@@ -150,3 +150,100 @@ done:
 	VMOVDQU Y0, (AX)
 	VZEROUPPER
 	RET
+
+// func snappyAVX2(dst []byte, src []byte, d int, s int, dstLimit int, srcLimit int, tables *[18][16]byte) (written int, read int)
+// Requires: AVX, CMOV
+TEXT ·snappyAVX2(SB), NOSPLIT, $0-104
+	MOVQ    dst_base+0(FP), AX
+	MOVQ    tables+80(FP), CX
+	MOVQ    d+48(FP), DX
+	MOVQ    dst_base+0(FP), BX
+	ADDQ    BX, DX
+	MOVQ    s+56(FP), BX
+	MOVQ    src_base+24(FP), SI
+	ADDQ    SI, BX
+	MOVQ    dstLimit+64(FP), SI
+	MOVQ    dst_base+0(FP), DI
+	ADDQ    DI, SI
+	MOVQ    srcLimit+72(FP), DI
+	MOVQ    src_base+24(FP), R8
+	ADDQ    R8, DI
+	MOVBQZX (BX), R8
+
+reload:
+	VMOVDQU -16(DX), X1
+
+loop:
+	CMPQ    BX, DI
+	JAE     done
+	CMPQ    DX, SI
+	JAE     done
+	MOVBQZX 912(CX)(R8*8), R9
+	MOVL    1(BX), R10
+	ANDL    916(CX)(R8*8), R10
+	MOVWQZX 914(CX)(R8*8), R12
+	ADDQ    R12, R10
+	JZ      done
+	MOVQ    DX, R11
+	SUBQ    R10, R11
+	CMPQ    R11, AX
+	JB      done
+	MOVQ    R8, R12
+	SHRQ    $0x02, R12
+	LEAQ    1(BX), R13
+	ANDQ    $0x03, R8
+	CMOVQEQ R13, R11
+	LEAQ    (R13)(R8*1), BX
+	MOVBQZX (R13)(R8*1), R8
+	MOVBQZX 1(R13)(R12*1), R14
+	LEAQ    1(R13)(R12*1), R12
+	CMOVQEQ R14, R8
+	CMOVQEQ R12, BX
+	MOVL    $0x00000011, R12
+	CMPQ    R10, R12
+	CMOVQCC R12, R10
+	CMOVQCS CX, R11
+	SHLQ    $0x04, R10
+	VMOVDQU (R11), X2
+	VPAND   288(CX)(R10*1), X2, X2
+	VPSHUFB (CX)(R10*1), X1, X0
+	VPOR    X2, X0, X0
+	VMOVDQU X0, (DX)
+	CMPQ    R9, R12
+	JAE     long
+	VPSHUFB 880(CX)(R9*1), X1, X1
+	VPSHUFB 864(CX)(R9*1), X0, X0
+	VPOR    X0, X1, X1
+	ADDQ    R9, DX
+	JMP     loop
+
+long:
+	CMPQ    R10, $0x00000110
+	JB      repeat
+	VMOVDQU 16(R11), X0
+	VMOVDQU X0, 16(DX)
+	VMOVDQU 32(R11), X0
+	VMOVDQU X0, 32(DX)
+	VMOVDQU 48(R11), X0
+	VMOVDQU X0, 48(DX)
+	ADDQ    R9, DX
+	JMP     reload
+
+repeat:
+	VMOVDQU 576(CX)(R10*1), X2
+	VPSHUFB X2, X0, X0
+	VMOVDQU X0, 16(DX)
+	VPSHUFB X2, X0, X0
+	VMOVDQU X0, 32(DX)
+	VPSHUFB X2, X0, X0
+	VMOVDQU X0, 48(DX)
+	ADDQ    R9, DX
+	JMP     reload
+
+done:
+	SUBQ AX, DX
+	MOVQ src_base+24(FP), AX
+	SUBQ AX, BX
+	MOVQ DX, written+88(FP)
+	MOVQ BX, read+96(FP)
+	RET

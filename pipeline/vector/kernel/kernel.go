@@ -3,7 +3,12 @@
 // Each has a plain form in this file, which defines its result. tools/kernels generates the assembly.
 package kernel
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/klauspost/compress/snappy"
+)
 
 // set holds an implementation of each kernel.
 type set struct {
@@ -12,11 +17,12 @@ type set struct {
 	selectRange func(dst []int32, words []int64, low, high int64) int
 	widen       func(dst []uint64, src []int32)
 	maxCode     func(codes []int32) uint32
+	snappy      func(dst, src []byte) error
 }
 
 var (
 	plain = set{
-		spreadCodes: spread[int32], selectRange: selectRange, widen: widen, maxCode: maxCode,
+		spreadCodes: spread[int32], selectRange: selectRange, widen: widen, maxCode: maxCode, snappy: decodeSnappy,
 		spreadWords: func(values []int64, n int, present []byte) { spread(values, n, present, 0) },
 	}
 	fastest = plain
@@ -44,6 +50,21 @@ func Widen(dst []uint64, src []int32) { fastest.widen(dst, src[:len(dst)]) }
 
 // MaxCode returns the greatest code as an unsigned number, or 0 if there is none.
 func MaxCode(codes []int32) uint32 { return fastest.maxCode(codes) }
+
+// DecodeSnappy decompresses a Snappy block, whose content must have the size of dst.
+func DecodeSnappy(dst, src []byte) error { return fastest.snappy(dst, src) }
+
+func decodeSnappy(dst, src []byte) error {
+	n, err := snappy.DecodedLen(src)
+	if err != nil {
+		return err
+	}
+	if n != len(dst) {
+		return fmt.Errorf("the block has %d bytes instead of %d", n, len(dst))
+	}
+	_, err = snappy.Decode(dst, src)
+	return err
+}
 
 func spread[T int32 | int64](values []T, n int, present []byte, null T) {
 	const eightPresent = 0x0101010101010101

@@ -29,7 +29,8 @@ func init() {
 			spreadWordLanes[mask][lane] = 2*spreadLanes[mask][lane/2] + byte(lane%2)
 		}
 	}
-	fastest = set{spreadCodes: spreadCodeBlocks, spreadWords: spreadWordBlocks, selectRange: selectBlocks, widen: widenBlocks, maxCode: maxOfBlocks}
+	snappyTable.fill()
+	fastest = set{spreadCodes: spreadCodeBlocks, spreadWords: spreadWordBlocks, selectRange: selectBlocks, widen: widenBlocks, maxCode: maxOfBlocks, snappy: snappyBlocks}
 }
 
 // inBlocks returns how many of n values are in whole blocks.

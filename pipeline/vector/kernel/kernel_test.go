@@ -2,9 +2,14 @@ package kernel
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/klauspost/compress/snappy"
 )
 
 // FuzzKernels compares the kernels of this CPU with their plain forms. Each byte of data gives a row.
@@ -34,15 +39,57 @@ func FuzzKernels(f *testing.F) {
 }
 
 // agree runs a kernel in both forms on a copy of input, between values that it must not change.
-func agree[T int32 | int64 | uint64](t *testing.T, name string, input []T, run func(s set, out []T) []T) {
+func agree[T byte | int32 | int64 | uint64](t *testing.T, name string, input []T, run func(s set, out []T) []T) {
 	t.Helper()
-	guard := slices.Repeat([]T{77}, 8)
+	const margin = 128
+	guard := slices.Repeat([]T{77}, margin)
 	memory := slices.Concat(guard, input, guard)
-	got, want := run(fastest, memory[8:8+len(input)]), run(plain, slices.Clone(input))
+	got, want := run(fastest, memory[margin:margin+len(input)]), run(plain, slices.Clone(input))
 	if !slices.Equal(got, want) {
 		t.Errorf("%s: got %v, want %v", name, got, want)
 	}
-	if !slices.Equal(memory[:8], guard) || !slices.Equal(memory[8+len(input):], guard) {
+	if !slices.Equal(memory[:margin], guard) || !slices.Equal(memory[margin+len(input):], guard) {
 		t.Errorf("%s has written outside its values", name)
 	}
+}
+
+// FuzzSnappy decodes data both as a block and after compressing it, once as it is and once as a column of numbers.
+func FuzzSnappy(f *testing.F) {
+	var periods []byte
+	for n := 1; n < 70; n++ {
+		for length := range 9 {
+			periods = append(periods, bytes.Repeat([]byte(strings.Repeat("x", n-1)+string(rune('0'+n+length))), 2+11*length/n)...)
+		}
+	}
+	noise := make([]byte, 3000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // It never fails.
+	for _, data := range [][]byte{nil, periods, noise, slices.Concat(noise, periods, noise[:200])} {
+		f.Add(data, uint16(len(data)/3), byte(1))
+		f.Add(snappy.Encode(nil, data), uint16(0), byte(0))
+	}
+	f.Fuzz(func(t *testing.T, data []byte, at uint16, damage byte) {
+		var numbers []byte
+		for _, b := range data {
+			numbers = binary.LittleEndian.AppendUint64(numbers, uint64(b)*uint64(at))
+		}
+		for _, block := range [][]byte{slices.Clone(data), snappy.Encode(nil, data), snappy.Encode(nil, numbers)} {
+			agreeOnSnappy(t, block)
+			if len(block) > 0 {
+				block[int(at)%len(block)] ^= damage
+				agreeOnSnappy(t, block)
+				agreeOnSnappy(t, block[:int(at)%len(block)])
+			}
+		}
+	})
+}
+
+func agreeOnSnappy(t *testing.T, block []byte) {
+	t.Helper()
+	size, _ := binary.Uvarint(block)
+	agree(t, "snappy", make([]byte, size%(1<<20)), func(s set, out []byte) []byte {
+		if s.snappy(out, block) != nil {
+			return []byte("invalid")
+		}
+		return out
+	})
 }
