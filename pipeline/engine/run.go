@@ -212,6 +212,10 @@ func (r *Run) open(b *block, budget *spill.Budget) error {
 	if b.holder != nil {
 		r.openHolder(b, budget)
 	}
+	// A repeated task must emit the same batches, and a loop opens its steps again for each round.
+	if b.OrderUnseen && r.job.whole && len(r.g.loops) == 0 {
+		b.Op.(operator.Unorderer).IgnoreOrder()
+	}
 	if op, ok := b.Op.(operator.Opener); ok {
 		return op.Connect()
 	}

@@ -1,6 +1,8 @@
 package operator
 
 import (
+	"slices"
+
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/vector"
@@ -40,6 +42,15 @@ func (c *Compute) Use(out []bool) [][]bool {
 		in = WithColumns(in, column.Reads...)
 	}
 	return [][]bool{in}
+}
+
+// Copied returns the input column that each used output column is a copy of, or -1.
+func (c *Compute) Copied() []int {
+	from := slices.Clone(c.From)
+	for _, computed := range c.Columns {
+		from[computed.Column] = -1
+	}
+	return from
 }
 
 // Worker implements Operator.

@@ -89,7 +89,7 @@ func (p *logicalPlan) bindBlock(b *Block) stepplan.Stream {
 func copiedField(b *Block, in []plan.Field, result string) (field string, ok bool) {
 	column := plan.FieldIndex(b.Fields, result)
 	op, ok := b.Op.(*operator.Compute)
-	if !ok || !b.Use[column] || slices.ContainsFunc(op.Columns, func(c operator.Computed) bool { return c.Column == column }) {
+	if !ok || !b.Use[column] || op.Copied()[column] < 0 {
 		return "", false
 	}
 	return in[op.From[column]].Name, true

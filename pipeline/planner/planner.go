@@ -5,6 +5,8 @@
 package planner
 
 import (
+	"slices"
+
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/contract"
@@ -58,6 +60,8 @@ type Block struct {
 	Rereadable *Rereadable
 	// Validated lists the columns of a source that a Rereadable step omits. An invalid value in them rejects its row.
 	Validated []int
+	// OrderUnseen is true if no result depends on the order of the step's rows; see operator.Unorderer.
+	OrderUnseen bool
 	// Swapped is true if a join should read its first input before its second; see operator.Swapper.
 	Swapped bool
 
@@ -143,6 +147,9 @@ func Prepare(baseSetup operator.Setup, slice string, bind operator.Bind, files F
 	readLate(s, files)
 	applyRules(s, files, disabled)
 	pruneMembers(s, files)
+	if s.Plan.Stream == nil && !slices.Contains(disabled, rules.UnorderGroups) {
+		findUnseenOrders(s)
+	}
 	return s, nil
 }
 

@@ -62,6 +62,9 @@ func printedSteps(t *testing.T, query string, disabled ...rules.Rule) string {
 
 func TestPlansOfRules(t *testing.T) {
 	for _, rule := range rules.All() {
+		if !rule.ChangesSteps() {
+			continue
+		}
 		t.Run(string(rule), func(t *testing.T) {
 			query := ruleExamples[rule]
 			with, without := printedSteps(t, query), printedSteps(t, query, rule)

@@ -13,11 +13,18 @@ import (
 // Rule names an optimization.
 type Rule string
 
+// UnorderGroups lets an aggregate emit its groups in any order if nothing can see it. The planner applies it, because it
+// depends on what each operator does with ties.
+const UnorderGroups Rule = "unorder groups"
+
+// ChangesSteps reports whether the rule shows in the steps that a query compiles to.
+func (r Rule) ChangesSteps() bool { return r != UnorderGroups }
+
 // All returns the rules.
 func All() []Rule {
 	return []Rule{
 		PushFilters, FactorConditions, InferFilters, OrderConditions, SimplifyOuterJoins, OrderJoins, ChooseBuildSide,
-		Preaggregate, RestrictGroups, KeepTopGroups, LimitRank, ExtractMembers, FilterSharedResults,
+		Preaggregate, RestrictGroups, KeepTopGroups, LimitRank, ExtractMembers, FilterSharedResults, UnorderGroups,
 	}
 }
 

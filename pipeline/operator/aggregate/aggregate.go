@@ -53,8 +53,10 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		}
 		calls = nil
 	}
+	g.callsIgnoreOrder = s.Block.Step.Timed == nil
 	for _, call := range calls {
 		g.Call(call)
+		g.callsIgnoreOrder = g.callsIgnoreOrder && ignoresOrder(call)
 	}
 	if len(g.outputs) != len(g.fields) {
 		return nil, errs.E(errs.Invalid, "read results", "the output schema has %d fields, but the step produces %d", len(g.fields), len(g.outputs))
@@ -120,6 +122,9 @@ type firstRows struct{ *Grouping }
 func FirstRows(s *operator.Setup, keys []int) operator.Holder {
 	return firstRows{&Grouping{Setup: s, fields: s.Out(), keys: keys}}
 }
+
+// UniqueKey implements operator.Unorderer.
+func (f firstRows) UniqueKey() []int { return f.keys }
 
 // Use implements operator.Operator.
 func (f firstRows) Use(out []bool) [][]bool {

@@ -51,6 +51,10 @@ type Grouping struct {
 	results     *spill.Sorter
 	drained     bool
 
+	// See unordered.go.
+	callsIgnoreOrder, unordered bool
+	unorderedResults            operator.Results
+
 	export, exportMerged operator.Sink // set in a task; see split.go
 	// countedSets and readSets list the sets of distinct values whose size or whose values a call needs.
 	countedSets, readSets []int
@@ -252,7 +256,7 @@ func (g *Grouping) flushToPartitions(t *groupTable) error {
 }
 
 // Seal implements operator.Holder.
-func (g *Grouping) Seal(ctx context.Context) error {
+func (g *Grouping) Seal(ctx context.Context) (err error) {
 	tables := g.tables
 	g.tables = nil
 	if len(tables) == 0 {
@@ -275,9 +279,13 @@ func (g *Grouping) Seal(ctx context.Context) error {
 				tables[0].merge(t.save(), len(g.keys))
 			}
 		}
+		if g.unordered {
+			g.unorderedResults, err = g.tableResults(tables[0])
+			return err
+		}
 		return g.finish(tables[0], g.results.Writer())
 	}
-	err := g.account.Parallel(ctx, len(tables), func() func(int) error {
+	err = g.account.Parallel(ctx, len(tables), func() func(int) error {
 		return func(i int) error {
 			if bypass := tables[i].bypass; bypass != nil {
 				return errors.Join(bypass.Flush(), g.flushToPartitions(tables[i]))
@@ -295,6 +303,10 @@ func (g *Grouping) Seal(ctx context.Context) error {
 			return err
 		}
 		merge = g.mergeCounted
+	}
+	if g.unordered {
+		g.unorderedResults = g.partitionResults(partitions, merge)
+		return nil
 	}
 	err = g.mergePartitions(ctx, partitions, merge, func() func(*groupTable) error {
 		w := g.results.Writer()
@@ -396,6 +408,9 @@ func (g *Grouping) Drain(ctx context.Context, _ bool) (operator.Results, error) 
 	if n := g.Tally(); n > 0 && g.Note != nil {
 		g.Note(g.Block.Name, g.TallyNote(n))
 	}
+	if g.unordered {
+		return g.unorderedResults, nil
+	}
 	if g.emptyInputRow == nil && !g.hasGroups.Load() && len(g.keys) == 0 && g.Note != nil {
 		g.Note(g.Block.Name, "the step received no rows, so it emits none; with @nulls(sql) it emits one row with a count of 0")
 	}
@@ -440,6 +455,6 @@ func (g *Grouping) emit(b *vector.Batch, out operator.Output) error {
 
 // Close implements operator.Holder.
 func (g *Grouping) Close() error {
-	g.tables = nil
+	g.tables, g.unorderedResults = nil, nil
 	return errors.Join(g.partitions.Store.Close(), g.results.Close())
 }

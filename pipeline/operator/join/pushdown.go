@@ -11,6 +11,17 @@ import (
 // IsRowWise implements operator.RowWise.
 func (j *Join) IsRowWise() bool { return !j.keepsRight && j.Combine == nil }
 
+// UsesOrder implements operator.OrderUser.
+func (j *Join) UsesOrder(input int, isUnique func([]int) bool) operator.OrderUse {
+	switch {
+	case j.Combine != nil || j.Block.Step.AsOf || j.Block.Step.Timed != nil:
+		return operator.OrderChangesValues
+	case input == 1 && !j.keepsRight && (j.semi || j.anti || isUnique(j.right.keys)):
+		return operator.OrderChangesNothing
+	}
+	return operator.OrderChangesOrder
+}
+
 // Trace implements operator.Tracer.
 func (j *Join) Trace(input, column int) operator.Trace {
 	keys, inPair := j.left.keys, column

@@ -19,6 +19,23 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 // Limit implements operator.Limitable.
 func (s *sortStep) Limit(n int64) { s.MaxRows = n }
 
+// UsesOrder implements operator.OrderUser. The order of the input decides only among ties.
+func (s *sortStep) UsesOrder(_ int, isUnique func([]int) bool) operator.OrderUse {
+	var columns []int
+	for _, k := range s.Keys {
+		columns = append(columns, k.Column)
+	}
+	switch {
+	case s.Presorted:
+		return operator.OrderChangesValues
+	case isUnique(columns):
+		return operator.OrderChangesNothing
+	case s.MaxRows > 0:
+		return operator.OrderChangesValues
+	}
+	return operator.OrderChangesOrder
+}
+
 // Defers implements operator.Deferrer.
 func (s *sortStep) Defers(int) bool { return s.MaxRows > 0 }
 

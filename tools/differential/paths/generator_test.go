@@ -124,7 +124,7 @@ func checkRulesApply(t *testing.T, e *env) {
 		e.must(err)
 		off, err := j.largeQuery(rule).Compile(t.Context(), e.dir)
 		e.must(err)
-		if reflect.DeepEqual(on.Plans, off.Plans) {
+		if rule.ChangesSteps() && reflect.DeepEqual(on.Plans, off.Plans) {
 			t.Errorf("the rule %q does not change the plan of its probe", rule)
 		}
 	}

@@ -42,6 +42,10 @@ var ruleProbes = map[rules.Rule]*probe{
 		name: "left join", applies: isComparable,
 		sql: "SELECT coalesce(b.id, 0) * 10 + a.id AS id, b.v FROM t a LEFT JOIN t b ON a.v = b.v WHERE a.id < 6",
 	},
+	rules.UnorderGroups: {
+		name: "join groups", applies: isComparable,
+		sql: "SELECT a.id * 100 + g.n AS id, g.v FROM t a JOIN (SELECT v, count(*) AS n FROM t GROUP BY v) g ON a.v = g.v",
+	},
 	rules.Preaggregate: {
 		name: "sum matches", applies: isComparable,
 		sql: "SELECT coalesce(b.id, 0) AS id, max(a.id) + count(*) AS v FROM t a LEFT JOIN t b ON a.v = b.v AND b.id < 6 GROUP BY b.id",
