@@ -159,7 +159,9 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 	if l.plan.Stream != nil {
 		return l.runStream(ctx, paths)
 	}
-	l.matched = matched
+	if l.opt.RunSlice == nil { // A caller that repeats attempts must see the current files.
+		l.matched = matched
+	}
 	l.makePipes()
 	for _, b := range l.plan.Blocks {
 		mode := os.FileMode(files.FileModeSink)
