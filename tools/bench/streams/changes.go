@@ -15,7 +15,12 @@ import (
 	"github.com/runink/runink/tools/servers"
 )
 
-const revenueQuery = "SELECT s.city, sum(o.amount) AS total FROM orders o JOIN shops s ON s.id = o.shop GROUP BY s.city"
+// The first query is aggregated before its join. The second has the same result, but its sum needs both tables, so the
+// join stores every order.
+const (
+	revenueQuery = "SELECT s.city, sum(o.amount) AS total FROM orders o JOIN shops s ON s.id = o.shop GROUP BY s.city"
+	storingQuery = "SELECT s.city, sum(o.amount * s.rate) AS total FROM orders o JOIN shops s ON s.id = o.shop GROUP BY s.city"
+)
 
 // revenuePipeline has a short checkpoint interval, because the wait for the last checkpoint is part of the measured time.
 const revenuePipeline = `@checkpoint(every=250ms)
@@ -28,7 +33,7 @@ Scenario: Revenue
 @step("sql", name=totals)
 When revenue is summed by city
   """
-  ` + revenueQuery + `
+  %[2]s
   """
 
 @sink(%[1]q, sslmode=disable, table=revenue, mode=upsert, key=city)
@@ -36,10 +41,10 @@ When revenue is summed by city
 @dlq("file://rejected.jsonl")
 `
 
-const createOrders = `CREATE TABLE shops (id int PRIMARY KEY, city text);
+const createOrders = `CREATE TABLE shops (id int PRIMARY KEY, city text, rate int);
 CREATE TABLE orders (id bigint, shop int, amount bigint) WITH (autovacuum_enabled = false);
 CREATE TABLE revenue (city text PRIMARY KEY, total bigint);
-INSERT INTO shops SELECT i, 'city ' || i %% 100 FROM generate_series(0, 999) i;
+INSERT INTO shops SELECT i, 'city ' || i %% 100, 1 FROM generate_series(0, 999) i;
 INSERT INTO orders SELECT i, i %% 1000, (random() * 100000)::int FROM generate_series(0, %d - 1) i;
 ALTER TABLE orders ADD PRIMARY KEY (id);
 CREATE PUBLICATION peer FOR TABLE orders, shops;
@@ -62,17 +67,27 @@ END $$`
 const changesPerTransaction = 100
 
 // Changes runs the changes group.
-func Changes(ctx context.Context, b *measure.Bench) error {
+func Changes(ctx context.Context, b *measure.Bench) (err error) {
+	if b.Selected("aggregated") {
+		err = measureChanges(ctx, b, "changes", revenueQuery)
+	}
+	if err == nil && b.Selected("stored") {
+		err = measureChanges(ctx, b, "changes/stored", storingQuery)
+	}
+	return err
+}
+
+func measureChanges(ctx context.Context, b *measure.Bench, name, query string) error {
 	rows := measure.Pick(b, 1_000_000, 20_000)
 	small, large := &changeBench{Bench: b, rows: rows}, &changeBench{Bench: b, rows: 10 * rows}
 	for _, c := range []*changeBench{small, large} {
-		c.changes = rows
+		c.changes, c.query = rows, query
 		if err := servers.Run(b.Log, func(o servers.Owner) error { return c.run(ctx, servers.StartPostgres(o)) }); err != nil {
 			return err
 		}
 	}
 	b.Add(measure.Result{
-		Name: "changes/throughput", Value: 1 / measure.Median(small.wall), Unit: "changes/s",
+		Name: name + "/throughput", Value: 1 / measure.Median(small.wall), Unit: "changes/s",
 		Note: fmt.Sprintf("a backlog of %d changes, until a sum over a join is published; the peer only receives them", small.changes),
 	}.WithPeer("pg_recvlogical", 1/measure.Median(small.peer), measure.HigherIsBetter))
 	addCost := func(name string, large, small []float64) {
@@ -80,8 +95,8 @@ func Changes(ctx context.Context, b *measure.Bench) error {
 			Name: name, Value: 1e6 * measure.Median(large), Unit: "µs", Note: fmt.Sprintf("for one change, with %d rows of state", 10*rows),
 		}.WithPeer("a tenth of the rows", 1e6*measure.Median(small), measure.LowerIsBetter))
 	}
-	addCost("changes/large-state/time", large.wall, small.wall)
-	addCost("changes/large-state/cpu", large.cpu, small.cpu)
+	addCost(name+"/large-state/time", large.wall, small.wall)
+	addCost(name+"/large-state/cpu", large.cpu, small.cpu)
 	return nil
 }
 
@@ -89,6 +104,7 @@ func Changes(ctx context.Context, b *measure.Bench) error {
 type changeBench struct {
 	*measure.Bench
 	rows, changes   int
+	query           string
 	db              *pgx.Conn
 	stream          *localStream
 	wall, cpu, peer []float64 // seconds per change, in each round
@@ -101,7 +117,7 @@ func (c *changeBench) run(ctx context.Context, server *servers.Postgres) (err er
 	defer func() { err = errors.Join(err, c.db.Close(ctx)) }()
 	dir := filepath.Join(c.Dir, "revenue")
 	if err := errors.Join(
-		newWorkDir(dir, fmt.Sprintf(revenuePipeline, "postgres://"+server.Address+"/postgres"), ""),
+		newWorkDir(dir, fmt.Sprintf(revenuePipeline, "postgres://"+server.Address+"/postgres", c.query), ""),
 		// With page images, the larger table's log would be many times longer, and both readers would wait for the server.
 		c.execute(ctx, "ALTER SYSTEM SET full_page_writes = off", "ALTER SYSTEM SET wal_sender_timeout = 0", "SELECT pg_reload_conf()", fmt.Sprintf(createOrders, c.rows)),
 	); err != nil {
@@ -188,7 +204,7 @@ func (c *changeBench) catchUp(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	elapsed := time.Since(start)
-	err := c.db.QueryRow(ctx, "SELECT count(*) FROM revenue r FULL JOIN ("+revenueQuery+") q USING (city) WHERE r.total IS DISTINCT FROM q.total").Scan(&wrong)
+	err := c.db.QueryRow(ctx, "SELECT count(*) FROM revenue r FULL JOIN ("+c.query+") q USING (city) WHERE r.total IS DISTINCT FROM q.total").Scan(&wrong)
 	if err == nil && wrong > 0 {
 		err = fmt.Errorf("the totals of %d cities differ from PostgreSQL's", wrong)
 	}
