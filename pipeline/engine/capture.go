@@ -251,7 +251,7 @@ func (t *taskRun) load(ctx context.Context, b *block, c Channel) error {
 }
 
 func (t *taskRun) loadFrom(ctx context.Context, b *block, c Channel, r *shuffle.Reader) error {
-	reader := &channelReader{ctx: ctx, task: t, b: b, kind: c.Kind(), from: r, workers: make([]channelWorker, len(t.workers))}
+	reader := &channelReader{ctx: ctx, task: t, b: b, kind: c.Kind(), from: r, workers: make([]channelWorker, t.job.Workers)}
 	if c.Kind() == ChannelMerged {
 		reader.importer(&reader.workers[0], 0) // see operator.Merger.ImportMerged
 	}
@@ -261,7 +261,7 @@ func (t *taskRun) loadFrom(ctx context.Context, b *block, c Channel, r *shuffle.
 // openEdge returns the reader for an edge from another slice.
 func (t *taskRun) openEdge(ctx context.Context, e *edge) (chunkReader, error) {
 	r, err := t.open(ChannelEdge.Of(e.ID))
-	return &channelReader{ctx: ctx, task: t, b: e.to, edge: e, kind: ChannelEdge, from: r, workers: make([]channelWorker, len(t.workers))}, err
+	return &channelReader{ctx: ctx, task: t, b: e.to, edge: e, kind: ChannelEdge, from: r, workers: make([]channelWorker, t.job.Workers)}, err
 }
 
 // channelReader is the chunkReader of a channel. Unless it is a ChannelEdge, its rows were counted when they were

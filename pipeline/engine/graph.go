@@ -90,6 +90,7 @@ type stage struct {
 	holder *block // a blocking step, whose results are the input
 	in     *edge  // an edge from another slice, or a spooled edge
 	reach  stageReach
+	lane   *lane // nil for the first
 }
 
 // graph is a slice of a plan, ready to run.
@@ -116,7 +117,7 @@ type exitSpec struct {
 
 // newGraph divides a slice into stages and determines their order.
 //
-// Stages run one after another, each with all workers. Each stage gets a number, its level, and stages with lower
+// Stages start one after another, each with all workers; see overlap. Each stage gets a number, its level, and stages with lower
 // levels run first. The levels enforce two dependencies: the right side of a join must be complete before rows are
 // joined, and an aggregate must be complete before its result is read. Sources and edges from other slices are read
 // as late as their readers allow. If two readers of one stream need its rows at different levels, the rows for the
@@ -314,6 +315,7 @@ func (t *stage) rank() int {
 // stageReach describes everything that the chunks of a stage can reach.
 type stageReach struct {
 	steps    []*block     // steps that the rows stream through, in plan order
+	blocks   []*block     // all blocks that the stage reads or feeds, in any order and with repeats
 	outEdges []*edge      // edges by which rows leave the stage, except edges for dead letters and key counting
 	exits    map[int]bool // valid after makeExits
 	writes   bool         // at least one of outEdges is an exit
@@ -336,6 +338,9 @@ func (g *graph) reach(t *stage) stageReach {
 		}
 	}
 	follow = func(e *edge) {
+		if e.to != nil {
+			r.blocks = append(r.blocks, e.to)
+		}
 		if e.to == nil || e.spooled {
 			end(e, e.exit, true)
 			for _, other := range e.copies {
@@ -358,8 +363,10 @@ func (g *graph) reach(t *stage) stageReach {
 		}
 	}
 	if b := cmp.Or(t.source, t.holder); b != nil {
+		r.blocks = append(r.blocks, b)
 		leave(b.out, b.rejected, b.unmatched)
 	} else {
+		r.blocks = append(r.blocks, t.in.to)
 		enter(t.in)
 	}
 	slices.SortFunc(r.steps, func(a, b *block) int { return a.Number - b.Number })

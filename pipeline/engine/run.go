@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
@@ -117,8 +118,10 @@ type Run struct {
 	task *taskRun
 
 	batchRows int // maximum number of rows that go through the steps at a time
-	workers   []*worker
-	chunks    uint64 // number of chunks in the stages that have run
+	lanes     [maxLanes]atomic.Pointer[lane]
+
+	chunksMu sync.Mutex
+	chunks   uint64 // is above the numbers of all chunks of the stages that have ended
 
 	exchange *exchange.Exchange
 	names    files.NameTable
@@ -190,9 +193,7 @@ func prepare(job Job, pause *streaming.Pause) (*Run, *spill.Budget, error) {
 	}
 	r.counts.sums = make([]countDelta, len(r.g.blocks))
 	r.batchRows = r.g.batchRows()
-	for n := range r.job.Workers {
-		r.workers = append(r.workers, newWorker(r, n))
-	}
+	r.lane(0)
 	return r, &spill.Budget{Disk: job.Scratch, Memory: job.Memory, Workers: r.job.Workers}, nil
 }
 
@@ -405,7 +406,7 @@ func (r *Run) countKeys() error {
 	return errors.Join(err, <-synced)
 }
 
-// runBetweenStages runs work for a block while no stage is running, and adds the elapsed time to the block's usage.
+// runBetweenStages runs work for a block while no stage uses it, and adds the elapsed time to the block's usage.
 func (r *Run) runBetweenStages(b *block, do func(*countDelta) error) error {
 	began, deltas := time.Now(), make([]countDelta, len(r.g.blocks))
 	err := spill.RecoverLongText(func() error { return do(&deltas[b.Number]) })
@@ -438,28 +439,42 @@ func (r *Run) runStages(ctx context.Context) error {
 			lastBlock[b.Number] = i
 		}
 	}
-	for i := 0; i < len(r.g.stages); {
-		if err := r.runAndDrain(ctx, i, lastBlock); err != nil {
-			return err
-		}
-		next, err := r.nextStage(i)
+	stages := overlap{r: r}
+	for i, next := 0, 0; i < len(r.g.stages); i = next {
+		number := i
+		err := stages.run(ctx, &r.g.stages[i], func(ctx context.Context, l *lane) error {
+			if err := r.runAndDrain(ctx, l, number, lastBlock); err != nil || len(r.g.loops) > 0 {
+				return err
+			}
+			return r.endEdges(ctx, number, lastExit)
+		})
 		if err != nil {
 			return err
 		}
-		for x, l := range lastExit {
-			if e, ok := r.exits[x].(*edgeExit); ok && l == i && next > i && !e.e.unbounded {
-				if err := e.e.outbound.End(ctx); err != nil {
-					return err
-				}
+		if next, err = r.nextStage(i); err == nil && next > i && len(r.g.loops) > 0 {
+			err = r.endEdges(ctx, i, lastExit)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return stages.wait(len(stages.running))
+}
+
+// endEdges ends the edges for which a stage is the last.
+func (r *Run) endEdges(ctx context.Context, number int, lastExit []int) error {
+	for x, last := range lastExit {
+		if e, ok := r.exits[x].(*edgeExit); ok && last == number && !e.e.unbounded {
+			if err := e.e.outbound.End(ctx); err != nil {
+				return err
 			}
 		}
-		i = next
 	}
 	return nil
 }
 
 // runAndDrain runs a stage, and then drains the rows that its steps have held back.
-func (r *Run) runAndDrain(ctx context.Context, number int, lastStage []int) (err error) {
+func (r *Run) runAndDrain(ctx context.Context, l *lane, number int, lastStage []int) (err error) {
 	t := &r.g.stages[number]
 	for _, b := range append([]*block{t.holder}, t.reach.steps...) {
 		if b != nil && b.holder != nil && !b.sealed && err == nil {
@@ -471,13 +486,14 @@ func (r *Run) runAndDrain(ctx context.Context, number int, lastStage []int) (err
 	switch {
 	case err != nil:
 	case t.holder != nil:
-		err = r.drain(ctx, t.holder, number, true)
+		err = r.drain(ctx, l, t.holder, number, true)
 	default:
+		t.lane = l
 		err = r.runStage(ctx, t, nil)
 	}
 	for _, b := range t.reach.steps {
 		if b.holder != nil && err == nil {
-			err = r.drain(ctx, b, number, lastStage[b.Number] == number)
+			err = r.drain(ctx, l, b, number, lastStage[b.Number] == number)
 		}
 		if lastStage[b.Number] == number && b.loop == nil {
 			r.dropInstances(b)
@@ -492,8 +508,8 @@ func (r *Run) runAndDrain(ctx context.Context, number int, lastStage []int) (err
 
 // dropInstances frees the workers' state for a block.
 func (r *Run) dropInstances(b *block) {
-	for _, w := range r.workers {
-		if b != nil {
+	for i := 0; b != nil && i < maxLanes && r.lanes[i].Load() != nil; i++ {
+		for _, w := range r.lanes[i].Load().workers {
 			w.instances[b.Number] = nil
 		}
 	}
@@ -501,7 +517,7 @@ func (r *Run) dropInstances(b *block) {
 
 // drain pushes the rows that a step has held back through the blocks downstream of it. split distinguishes these
 // rows from those of other steps.
-func (r *Run) drain(ctx context.Context, b *block, split int, last bool) error {
+func (r *Run) drain(ctx context.Context, l *lane, b *block, split int, last bool) error {
 	last = last && !b.outlivesIteration
 	for {
 		var results operator.Results
@@ -515,7 +531,7 @@ func (r *Run) drain(ctx context.Context, b *block, split int, last bool) error {
 		if results == nil {
 			break
 		}
-		if err := r.runStage(ctx, &stage{holder: b}, &resultsReader{b: b, split: split, results: results}); err != nil {
+		if err := r.runStage(ctx, &stage{holder: b, lane: l}, &resultsReader{b: b, split: split, results: results}); err != nil {
 			return err
 		}
 	}

@@ -163,7 +163,7 @@ func (t *taskRun) runSegment(ctx context.Context, b *block) error {
 	}
 	for _, step := range s.steps {
 		if step.holder != nil && err == nil {
-			err = t.drain(ctx, step, t.Stage, true)
+			err = t.drain(ctx, nil, step, t.Stage, true)
 		}
 	}
 	for _, step := range s.splits {
@@ -183,7 +183,7 @@ func (t *taskRun) sealAndDrain(ctx context.Context, b *block) error {
 	if err := t.seal(ctx, b); err != nil {
 		return err
 	}
-	return t.drain(ctx, b, t.Stage, true)
+	return t.drain(ctx, nil, b, t.Stage, true)
 }
 
 // connect directs the ends of a segment to the task's channels, and loads the second input of its joins.
@@ -298,7 +298,7 @@ func (t *taskRun) positionsOf(b *block) *positionRange {
 // take returns the first of n positions. A single worker numbers the rows consecutively, so that the positions do
 // not depend on the batches. Several workers use their own positions, which increase from chunk to chunk.
 func (p *positionRange) take(w *worker, own uint64, n int) uint64 {
-	if len(w.r.workers) == 1 {
+	if w.r.job.Workers == 1 {
 		own, p.used = p.used+1, p.used+uint64(n)
 	}
 	if own+uint64(n) >= p.size {

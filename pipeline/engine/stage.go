@@ -76,7 +76,8 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	}
 	inputBlock := cmp.Or(t.source, t.holder)
 	pool, quota := r.resultPool(), quotaOf(src)
-	workers := r.workersFor(src)
+	lane := cmp.Or(t.lane, r.lanes[0].Load())
+	workers, firstChunk := lane.workersFor(src), r.passChunks(0)
 	trace := &stageTrace{jobs: parallel.NewPool(len(workers))}
 	write := func(res *chunkResult) error {
 		res.commit.Enter()
@@ -124,6 +125,9 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 		c, err := src.next(ctx)
 		trace.read.Advance()
 		if done = err != nil; done {
+			if lane.exhausted != nil {
+				lane.exhausted()
+			}
 			trace.jobs.End()
 		}
 		if errors.Is(err, io.EOF) {
@@ -151,7 +155,7 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 				}
 				w.res = pool.Get().(*chunkResult)
 				w.res.seq, w.res.commit, w.res.began = c.seq, c.commit, time.Now()
-				w.cur, w.enteredAt, w.position = inputBlock, w.res.began.Sub(clockBase), (r.chunks+c.seq+1)<<rowBits
+				w.cur, w.enteredAt, w.position = inputBlock, w.res.began.Sub(clockBase), (firstChunk+c.seq+1)<<rowBits
 				w.res.err = w.guard(func() error {
 					if err := src.load(w, c); err != nil {
 						return err
@@ -177,7 +181,7 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	}
 	wg.Wait()
 	trace.wait(ord.next)
-	r.chunks += ord.issued
+	r.passChunks(firstChunk + ord.issued)
 	if err = ord.failed(); errors.Is(err, errQuotaMet) {
 		err = nil
 	}
@@ -191,26 +195,37 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 	return errors.Join(err, src.close())
 }
 
+// passChunks records that the chunk numbers below end are in use, and returns the first one that is free. Stages that
+// overlap may use the same numbers, because their positions never meet in one step.
+func (r *Run) passChunks(end uint64) uint64 {
+	r.chunksMu.Lock()
+	defer r.chunksMu.Unlock()
+	r.chunks = max(r.chunks, end)
+	return r.chunks
+}
+
 // workersFor returns the workers that a stage can keep busy. A loop may run a million stages of one chunk each.
-func (r *Run) workersFor(src chunkReader) []*worker {
+func (l *lane) workersFor(src chunkReader) []*worker {
 	if reader, ok := src.(*resultsReader); ok {
 		if sized, ok := reader.results.(operator.SizedResults); ok {
-			return r.workers[:min(len(r.workers), sized.Tasks())]
+			return l.workers[:min(len(l.workers), sized.Tasks())]
 		}
 	}
-	return r.workers
+	return l.workers
 }
 
 // resultPool returns the pool of results for a stage. All rounds of a streaming run or of a loop share one pool, so that
 // they do not have to grow their buffers again.
 func (r *Run) resultPool() *sync.Pool {
-	if r.results == nil || r.job.Stream == nil && len(r.g.loops) == 0 {
-		r.results = &sync.Pool{New: func() any {
-			return &chunkResult{
-				slots: make([]slot, len(r.exits)), used: make([]bool, len(r.exits)), deltas: make([]countDelta, len(r.g.blocks)),
-			}
-		}}
+	pool := &sync.Pool{New: func() any {
+		return &chunkResult{
+			slots: make([]slot, len(r.exits)), used: make([]bool, len(r.exits)), deltas: make([]countDelta, len(r.g.blocks)),
+		}
+	}}
+	if r.job.Stream == nil && len(r.g.loops) == 0 {
+		return pool
 	}
+	r.results = cmp.Or(r.results, pool)
 	return r.results
 }
 

@@ -78,7 +78,7 @@ func (s *streamEngine) runAvailable(ctx context.Context, t *stage, from chunkRea
 	err := s.r.runStage(ctx, t, from)
 	for _, b := range t.reach.steps {
 		if b.holder != nil && b.keyed == nil && err == nil {
-			err = s.r.drain(ctx, b, 0, false)
+			err = s.r.drain(ctx, nil, b, 0, false)
 		}
 	}
 	return err
@@ -130,7 +130,7 @@ func (s *streamEngine) Rows() int64 { return s.r.counts.rows() }
 // Busy implements streaming.Engine.
 func (s *streamEngine) Busy() (busy time.Duration) {
 	for _, u := range s.r.Usage() {
-		busy += u.Busy / time.Duration(len(s.r.workers))
+		busy += u.Busy / time.Duration(s.r.job.Workers)
 	}
 	return busy
 }

@@ -5,7 +5,7 @@
 // spilled to disk. Workers push batches through an Operator concurrently and in no particular order, so arrival
 // order is meaningless. An operator that needs stream order gets row positions from its Output and sorts by them.
 //
-// An operator that buffers rows is a Holder. The engine calls Holder methods only while no worker is running. An
+// An operator that buffers rows is a Holder. The engine calls Holder methods only while no worker uses the operator. An
 // operator that keeps state by key and time, as unbounded streams require, embeds a Keyed.
 package operator
 
