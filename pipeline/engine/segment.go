@@ -259,7 +259,7 @@ func (t *taskRun) export(b *block) {
 		op.Export(write)
 		return
 	}
-	sampler := &shuffle.Sampler{Keys: op.Ranges(), Rows: min(max(maxSampleRows/t.Count, 2), maxTaskSampleRows)}
+	sampler := &shuffle.Sampler{Keys: op.Ranges(), Rows: min(max(maxSampleRows/t.Count, 2), maxTaskSampleRows), Seed: uint64(t.Index)}
 	op.Export(func(rows *vector.Batch) error {
 		sampler.Add(rows)
 		return write(rows)

@@ -2,6 +2,7 @@ package shuffle
 
 import (
 	"math/bits"
+	"math/rand/v2"
 	"sort"
 	"sync"
 
@@ -145,37 +146,50 @@ func (p *Partitioner) scatter() error {
 	return nil
 }
 
-// Sampler keeps the keys of evenly spaced rows. It is safe for concurrent use.
+// Sampler divides its rows into intervals of equal length, and keeps the keys of a random row from each. Evenly spaced rows
+// would miss most keys of rows that repeat a pattern, as those of sensors that report in turn do. It is safe for
+// concurrent use.
 type Sampler struct {
 	Keys []vector.SortKey
 	// Rows is the minimum size of the sample, if there are enough rows. The maximum is twice as large.
 	Rows int
+	// Seed should differ between tasks. Equal seeds and rows give equal samples.
+	Seed uint64
 
 	mu         sync.Mutex
 	kept, view vector.Batch
-	stride     int // rows per sampled row
-	skip       int // rows before the next sampled row
+	random     *rand.Rand
+	stride     int // rows per interval
+	seen, next int // the number of rows so far, and the position of the next sampled row
 }
 
 // Add samples the rows of b.
 func (s *Sampler) Add(b *vector.Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.stride = max(s.stride, 1)
-	selectKeys(&s.view, b, s.Keys)
-	for ; s.skip < b.Len; s.skip += s.stride {
-		if s.kept.Len == 2*s.Rows {
-			half := make([]int32, s.Rows)
-			for i := range half {
-				half[i] = int32(2 * i)
-			}
-			var thinned vector.Batch
-			thinned.Append(&s.kept, half)
-			s.kept, s.stride = thinned, 2*s.stride
-		}
-		s.kept.Append(&s.view, []int32{int32(s.skip)})
+	if s.random == nil {
+		s.random, s.stride = rand.New(rand.NewPCG(s.Seed, 0)), 1
 	}
-	s.skip -= b.Len
+	selectKeys(&s.view, b, s.Keys)
+	for s.next < s.seen+b.Len {
+		s.kept.Append(&s.view, []int32{int32(s.next - s.seen)})
+		if s.kept.Len == 2*s.Rows {
+			s.mergeIntervals()
+		}
+		s.next = s.kept.Len*s.stride + s.random.IntN(s.stride)
+	}
+	s.seen += b.Len
+}
+
+// mergeIntervals halves the sample.
+func (s *Sampler) mergeIntervals() {
+	half := make([]int32, s.Rows)
+	for i := range half {
+		half[i] = int32(2*i + s.random.IntN(2))
+	}
+	var thinned vector.Batch
+	thinned.Append(&s.kept, half)
+	s.kept, s.stride = thinned, 2*s.stride
 }
 
 // Sample returns the sampled keys, followed by a column with the number of rows that each of them stands for.

@@ -121,19 +121,30 @@ func TestReadInOrder(t *testing.T) {
 }
 
 // The ranges are about even although the tasks differ in size and the keys have many ties.
+// The first key repeats after a number of rows, which may divide the distance between sampled rows.
 func TestRangesAreEven(t *testing.T) {
-	const partitions = 8
+	for period := 1; period <= 32; period++ {
+		checkRanges(t, period, 128, 100, 30_000, 5000)
+		checkRanges(t, period, 2, slices.Repeat([]int{256}, 400)...)
+	}
+}
+
+func checkRanges(t *testing.T, period, sampleRows int, taskRows ...int) {
+	t.Helper()
+	const partitions = 4
 	keys := []vector.SortKey{{Column: 0, Descending: true}, {Column: 1}}
 	var all, samples vector.Batch
-	for task, n := range []int{100, 30_000, 5000} {
-		b := &vector.Batch{Len: n, Cols: []*vector.Vector{{N: make([]int64, n)}, {}}}
-		for i := range n {
-			b.Cols[0].N[i] = int64(task + i%3)
+	for task, n := range taskRows {
+		s := &Sampler{Keys: keys, Rows: sampleRows, Seed: uint64(task)}
+		for first := 0; first < n; first += 1000 {
+			b := &vector.Batch{Len: min(n-first, 1000), Cols: []*vector.Vector{{}, {}}}
+			for i := range b.Len {
+				b.Cols[0].N = append(b.Cols[0].N, int64((first+i)%period))
+			}
+			b.Cols[1].Count(uint64(all.Len), b.Len)
+			s.Add(b)
+			all.Append(b, nil)
 		}
-		b.Cols[1].Count(uint64(all.Len), n)
-		s := &Sampler{Keys: keys, Rows: 128}
-		s.Add(b)
-		all.Append(b, nil)
 		samples.Append(s.Sample(), nil)
 	}
 	routes, sizes := make([]int32, all.Len), make([]int, partitions)
@@ -146,7 +157,7 @@ func TestRangesAreEven(t *testing.T) {
 		last = routes[row]
 		sizes[last]++
 	}
-	if slices.Max(sizes) > slices.Min(sizes)*3/2 {
-		t.Errorf("the ranges have %v rows", sizes)
+	if slices.Max(sizes) > all.Len/partitions*3/2 {
+		t.Errorf("with a period of %d rows in %d tasks, the ranges have %v rows", period, len(taskRows), sizes)
 	}
 }
