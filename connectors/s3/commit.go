@@ -83,7 +83,7 @@ func (p *publication) completeAll(ctx context.Context, files []*stagedFile) erro
 			err = p.deleteReplaced(ctx, files)
 		}
 		if err != nil && !isGone(err) {
-			return s3client.Explain(err, "delete the older files next to %s", last.uri)
+			return explainReplacing(err, "delete the older files next to %s", last.uri)
 		}
 	}
 	return p.complete(ctx, last)

@@ -197,3 +197,38 @@ func TestUntrusted(t *testing.T) {
 	_, err = (&store{}).Splits(t.Context(), e)
 	wantPermanent(t, err, "NotFound") // the server's response, so the handshake succeeded
 }
+
+// A missing permission for numbered files fails the check, before the run publishes a part of its files.
+func TestNumberedFilesNeedPermissions(t *testing.T) {
+	isolateEnv(t)
+	for _, tt := range []struct {
+		uri, denied string // denied is a parameter of the query
+		fails       bool
+	}{
+		{"s3://bucket/{#}.csv", "list-type", true},
+		{"s3://bucket/{day}/{#}.csv", "list-type", true},
+		{"s3://bucket/{#}.csv", "uploadId", true},
+		{"s3://bucket/{#}.csv", "uploads", false},
+		{"s3://bucket/{day}.csv", "list-type", false},
+	} {
+		e := faultyEndpoint(t, "", func(_ int64, w http.ResponseWriter, r *http.Request) bool {
+			switch query := r.URL.Query(); {
+			case query.Has(tt.denied):
+				http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+			case query.Has("list-type"):
+				fmt.Fprint(w, "<ListBucketResult></ListBucketResult>")
+			case query.Has("uploadId"):
+				http.Error(w, "<Error><Code>InvalidArgument</Code></Error>", http.StatusBadRequest)
+			default:
+				return false
+			}
+			return true
+		})
+		e.URI, e.Sink = tt.uri, true
+		if err := new(store).Check(t.Context(), e); tt.fails {
+			wantPermanent(t, err, "access denied")
+		} else if err != nil {
+			t.Errorf("%+v: %v", tt, err)
+		}
+	}
+}
