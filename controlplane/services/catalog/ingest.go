@@ -209,7 +209,7 @@ func (u *datasetUse) describe(p *plan.Plan, port dataset.Port) {
 	if fileSupplied := !u.Written && u.User.Digest != ""; port.Block.Connector != nil && !fileSupplied { // a run may supply a file in place of a connector source
 		u.URI = port.URI
 	}
-	u.User.Template, u.Contract, u.Fields = port.Block.URI, port.Schema.Name, port.Schema.Fields
+	u.User.Template, u.Contract, u.Fields = port.Block.URI, port.Schema.Name, port.StoredFields()
 	u.replaces = u.Written && replacesAllRows(port)
 	if port.Schema.About != nil {
 		u.About = *port.Schema.About

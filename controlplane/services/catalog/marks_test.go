@@ -44,7 +44,7 @@ type testHerd struct {
 }
 
 func (h *testHerd) write(uri string, w testWrite) {
-	p := portPlan(true, uri, w.columns, map[string]string{"mode": w.mode})
+	p := portPlan(true, uri, w.columns, map[string]string{"mode": w.mode, "operation": "op"})
 	u := datasetUse{Report: Report{Herd: h.name, Reporter: w.by, Written: true, Masked: w.masked}}
 	u.describe(p, dataset.PortOf(p, &p.Blocks[0], nil))
 	h.must(u.includeEarlierRows(h.tx, h.pending))
@@ -154,6 +154,25 @@ func TestMarksWithoutAHeader(t *testing.T) {
 				}
 			}
 			h.store()
+		}
+	})
+}
+
+// The column in a sink's operation= is not written, so the next writer does not remove it.
+func TestOperationIsNotAColumn(t *testing.T) {
+	t.Parallel()
+	inHandler(t, func(tx *barn.Tx, must func(error)) {
+		for _, uri := range []string{"postgres://db:5432/d.public.t", "mysql://db:3306/d.t", "s3://lake/t"} {
+			h := &testHerd{tx: tx, must: must, name: "h"}
+			h.write(uri, testWrite{mode: "upsert", columns: "id op note"})
+			h.store()
+			for columns, breaks := range map[string]bool{"id note": false, "id op note": false, "id": true} {
+				impacts, err := impactsOf(tx, dataset.CheckRequest("h", portPlan(true, uri, columns, nil), nil))
+				must(err)
+				if got := dataset.Warnings(impacts); len(got) > 0 != breaks {
+					t.Errorf("%s to %s: got the warnings %q", columns, uri, got)
+				}
+			}
 		}
 	})
 }

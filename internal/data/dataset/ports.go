@@ -60,6 +60,14 @@ func (p Port) describesChange(f plan.Field) bool {
 	return f.Name == b.Flow.Changes.Operation || f.Name == b.Connector.Options["added_columns"]
 }
 
+// StoredFields returns the port's columns, without the one that tells a sink what to do with each row.
+func (p Port) StoredFields() []plan.Field {
+	if !p.Written || p.Block.Connector == nil || p.Block.Connector.Options["operation"] == "" {
+		return p.Schema.Fields
+	}
+	return slices.DeleteFunc(slices.Clone(p.Schema.Fields), func(f plan.Field) bool { return f.Name == p.Block.Connector.Options["operation"] })
+}
+
 // Published returns the URIs of the datasets that a batch plan writes to other systems.
 func Published(p *plan.Plan, params map[string]string) (uris []string) {
 	for i := range p.Blocks {
