@@ -373,7 +373,9 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 		return a.endRun(model.RunFailed, r.LastReason, preemptionHint(a.tx, r.LastReason))
 	} else if c := causeOf(all); c != nil && a.awaitsResize(all) && classifyExit(c.Exit) == exitSecondary {
 		// The slice has lost its edge to the slice that asked to be resized.
-	} else if c != nil && a.retriedUndividedInVersion4(c) {
+	} else if undivided, err := a.retryUndivided(c); err != nil {
+		return err
+	} else if undivided {
 		r.LastReason = describeCause(c, all)
 	} else if c != nil && !(r.Moving && (classifyExit(c.Exit) == exitSecondary || a.st.Stream != nil)) {
 		// The condition above ignores failures that were caused by moving the region. During a move, a slice may

@@ -208,13 +208,17 @@ func (a *runAttempts) recordExhaustion(s *model.SliceState) error {
 	return nil
 }
 
-// retriedUndividedInVersion4 replays the logs of release 0.4, which retried a divided attempt without tasks if it ran
-// out of space. It reports whether it has done so.
-func (a *runAttempts) retriedUndividedInVersion4(cause *model.NamedSlice) bool {
-	divided := cause.Role == slicechan.RoleCoordinator || cause.Role == slicechan.RoleHome
-	if !divided || !ranOutOfSpace(&cause.SliceState) || a.tx.Has(feature.MemoryRetries) {
-		return false
+// retryUndivided makes the next attempt run without tasks, if a divided attempt has run out of space under release 0.4.
+// The logs of that release are replayed so, and more memory gives its diskless nodes no more room for shuffle files.
+func (a *runAttempts) retryUndivided(cause *model.NamedSlice) (retried bool, _ error) {
+	if cause == nil || cause.Role != slicechan.RoleCoordinator && cause.Role != slicechan.RoleHome || !ranOutOfSpace(&cause.SliceState) {
+		return false, nil
+	}
+	if a.tx.Has(feature.MemoryRetries) {
+		if node, ok, err := a.tables.Node(a.tx, cause.Node); err != nil || !ok || node.Has(feature.NodePlanVersion5) {
+			return false, err
+		}
 	}
 	a.st.Scaling = &model.Scaling{InputBytes: a.st.Scaling.InputBytes, Unsplittable: "its tasks ran out of memory or disk space"}
-	return true
+	return true, nil
 }

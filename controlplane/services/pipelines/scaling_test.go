@@ -354,7 +354,7 @@ func TestEachSliceHasItsOwnWorkers(t *testing.T) {
 
 func TestRunWithoutSpaceIsRetriedWithMoreMemory(t *testing.T) {
 	for _, exit := range []*v1.SliceExit{{Reason: "oom"}, {Reason: "failed", Kind: "exhausted"}} {
-		s := newScalingCluster(inprocess.OneNode(t), 2, nil)
+		s := newScalingCluster(inprocess.OneNode(t), 2, func(a *inprocess.Agent) { a.Features = []string{feature.NodePlanVersion5} })
 		s.resize = &v1.Resize{InputBytes: mib}
 		run := s.start(plan.Requires{})
 		for _, memory := range []int64{512 * mib, 1024 * mib, 1024 * mib} {
@@ -366,6 +366,21 @@ func TestRunWithoutSpaceIsRetriedWithMoreMemory(t *testing.T) {
 		}
 		s.exits <- inprocess.Exit{Exit: exit}
 		s.AwaitRun(run.Id, "fails", func(r *v1.Run) bool { return r.State == "failed" })
+	}
+}
+
+// Release 0.4 gives the shuffle files of a diskless node a fixed space, so its runs succeed only without tasks.
+func TestRunWithoutSpaceOnOldWorkersIsNotDivided(t *testing.T) {
+	for _, tt := range []struct {
+		stateVersion uint16
+		exit         *v1.SliceExit
+	}{{4, &v1.SliceExit{Reason: "oom"}}, {5, &v1.SliceExit{Reason: "oom"}}, {5, &v1.SliceExit{Reason: "failed", Kind: "exhausted"}}} {
+		s := newScalingCluster(inprocess.OneNodeAtVersion(t, tt.stateVersion), 2, nil)
+		run := s.start(plan.Requires{})
+		s.exits <- inprocess.Exit{Exit: tt.exit}
+		if run = s.awaitEpoch(run, 3); run.Scaling.SingleReason == "" || run.Regions[0].Retries != 0 {
+			t.Errorf("%v: run = %v, want one that is not divided and has all its retries", tt, run)
+		}
 	}
 }
 
