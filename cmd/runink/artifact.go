@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/spreadsheet"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/pipeline/bundle"
@@ -92,7 +93,7 @@ where the text came from. --spreadsheet prefixes such cells with an apostrophe; 
 			}
 			if out.External {
 				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s; its %d rows are in %s", args[0], out.Rows, out.Uri).
-					WithHint("read them from there, for example with `runink show`")
+					WithHint("read them from there, for example with: %s", overview.ShowCommand(out))
 			}
 			if strings.HasPrefix(out.Uri, plan.TableScheme) && len(out.Parts) > 1 {
 				return errs.E(errs.Invalid, "get artifact", "%s consists of %d Parquet files", args[0], len(out.Parts)).

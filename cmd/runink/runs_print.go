@@ -60,7 +60,7 @@ func printRun(w io.Writer, r *v1.Run) {
 // printSlices prints one line for each process of a run.
 func printSlices(w io.Writer, regions []*v1.RunRegion) {
 	rows, columns := [][]any{{"SLICE", "REGION", "EPOCH", "NODE", "STATE", "ADDRESS", "ALSO RUNS"}}, 6
-	isResized := slices.ContainsFunc(regions, (*v1.RunRegion).GetResized)
+	showsAttempts := slices.ContainsFunc(regions, func(r *v1.RunRegion) bool { return overview.Attempt(r) != r.Epoch })
 	attempts := []any{"ATTEMPT"}
 	for _, reg := range regions {
 		for _, s := range reg.Slices {
@@ -73,7 +73,7 @@ func printSlices(w io.Writer, regions []*v1.RunRegion) {
 	}
 	for i, cells := range rows {
 		cells = cells[:columns]
-		if isResized { // Its epoch alone would look like a retry.
+		if showsAttempts { // The epoch alone would look like a retry.
 			cells = append(cells, attempts[i])
 		}
 		row(w, cells...)

@@ -60,6 +60,48 @@ func (r stagedRun) exit(region int, exit model.Exit) {
 	r.Must(r.t, lifecycle.CmdStatus, lifecycle.StatusReport{Node: "a", Boot: "b", Slices: []lifecycle.SliceReport{report}})
 }
 
+func (r stagedRun) wantPublisherAttempt(want uint64) {
+	r.t.Helper()
+	v, st := r.Run(r.t)
+	spec, err := new(model.Cache).Spec(v, "r")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	if got := attemptOf(spec, &st, 1); got != want {
+		r.t.Errorf("the publisher of a run that is %s shows attempt %d, want %d", st.Phase, got, want)
+	}
+}
+
+func TestCheckingASinkIsNotAnAttempt(t *testing.T) {
+	r := newStagedRun(t)
+	r.wantPublisherAttempt(1)
+	r.exit(0, exitSuccess)
+	r.Must(t, lifecycle.CmdCommit, lifecycle.Manifest{Run: "r", Epochs: []uint64{1, 1}})
+	r.wantPublisherAttempt(1)
+	r.place(1)
+	r.exit(1, exitUnavailable)
+	r.Must(t, lifecycle.CmdPublish, lifecycle.Publication{Run: "r"})
+	r.wantPublisherAttempt(2)
+}
+
+func TestManifestIsNotOfferedAsRows(t *testing.T) {
+	spec := &model.Spec{Sinks: []model.Sink{{Block: "staged", Staged: true}, {Block: "copied", KeepsCopy: true}, {Block: "stored"}}}
+	var st model.State
+	for _, sink := range spec.Sinks {
+		st.Outputs = append(st.Outputs, model.Output{Block: sink.Block, Parts: []model.Part{{Rows: 3, Digest: "sha256:1"}}})
+	}
+	v, _ := newStagedRun(t).Run(t)
+	run, err := toRun(new(model.Cache), v, spec, &st, 0, true)
+	if err != nil || len(run.Outputs) != len(spec.Sinks) {
+		t.Fatal(run, err)
+	}
+	for _, o := range run.Outputs {
+		if o.Rows != 3 || (o.Parts[0].Digest == "") != (o.Block == "staged") {
+			t.Errorf("output = %v, want three rows, and a digest unless it is staged", o)
+		}
+	}
+}
+
 // However a run with a staged sink ends before its commit, its publisher runs once more, after the other slices are
 // dead. The run then has the first cause as its reason.
 func TestAbortPrecedesTheEnd(t *testing.T) {
@@ -91,11 +133,13 @@ func TestAbortPrecedesTheEnd(t *testing.T) {
 			if err := r.Do(lifecycle.CmdCommit, lifecycle.Manifest{Run: "r", Epochs: []uint64{1, 2}}, nil); err == nil {
 				t.Error("an aborting run was committed")
 			}
+			r.wantPublisherAttempt(1)
 			r.place(1)
 			r.exit(1, exitUnavailable)
 			r.Must(t, lifecycle.CmdPublish, lifecycle.Publication{Run: "r"})
 			r.place(1)
 			r.exit(1, exitSuccess)
+			r.wantPublisherAttempt(2)
 			v, st := r.Run(t)
 			if _, live := v.Get(model.LivePrefix + "r"); live || st.Phase != tt.phase || !strings.Contains(st.Reason, tt.reason) || st.Abort != nil || st.StagedLeft != nil {
 				t.Errorf("final state = %+v (live: %t), want %s because of %q, with nothing left", st, live, tt.phase, tt.reason)

@@ -133,14 +133,17 @@ func toRun(d *model.Cache, r barn.Reader, spec *model.Spec, st *model.State, rev
 	}
 	for _, o := range st.Outputs {
 		ro := &apiv1.RunOutput{Block: o.Block, Uri: o.URI, Parts: toParts(o.Parts), External: spec.IsStaged(o.Block)}
-		for _, p := range o.Parts {
+		for _, p := range ro.Parts {
 			ro.Rows += p.Rows
 			ro.Bytes += cmp.Or(p.StagedBytes, p.Bytes)
+			if ro.External { // A client of release 0.4 would download the manifest, and take it for the rows.
+				p.Digest = ""
+			}
 		}
 		out.Outputs = append(out.Outputs, ro)
 	}
 	for i, reg := range st.Regions {
-		out.Regions = append(out.Regions, &apiv1.RunRegion{Id: int32(i), Epoch: reg.Epoch, State: reg.Phase, Retries: int32(reg.Retries), Resized: isResized(spec, st, i)})
+		out.Regions = append(out.Regions, &apiv1.RunRegion{Id: int32(i), Epoch: reg.Epoch, State: reg.Phase, Retries: int32(reg.Retries), Attempt: attemptOf(spec, st, i)})
 		if st.Phase == model.RunPending && reg.LastReason != "" {
 			out.Reason = "the previous attempt ended: " + reg.LastReason
 		}

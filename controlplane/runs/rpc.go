@@ -393,10 +393,7 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 		out.Priority.User, out.Priority.Herd, out.Priority.QosName = spec.Terms.User, spec.Herd, spec.Terms.QOS
 	}
 	for i, r := range st.Regions {
-		attempt := model.AttemptOf(r.Epoch)
-		if isResized(&spec, &st, i) {
-			attempt--
-		}
+		attempt := attemptOf(&spec, &st, i)
 		if r.LastReason != "" && attempt > 1 && !r.Moving && !r.Preempted && r.Phase != model.RegionFailed {
 			out.Earlier = append(out.Earlier, fmt.Sprintf("attempt %d of region %d ended: %s", attempt-1, i, r.LastReason))
 		}

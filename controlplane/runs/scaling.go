@@ -111,6 +111,26 @@ func (m *Manager) addScaling(v barn.View, spec *model.Spec, st *model.State, out
 	return nil
 }
 
+// attemptOf returns the number of a region's attempt, as users count them.
+func attemptOf(spec *model.Spec, st *model.State, region int) uint64 {
+	attempt := model.AttemptOf(st.Regions[region].Epoch)
+	if attempt > 1 && (isResized(spec, st, region) || hasCheckedSink(spec, st, region)) {
+		attempt--
+	}
+	return attempt
+}
+
+// hasCheckedSink reports whether a region is a publisher that has gone on from checking its sink to publishing or
+// discarding the output.
+func hasCheckedSink(spec *model.Spec, st *model.State, region int) bool {
+	at := slices.IndexFunc(spec.Slices, func(sl model.SliceSpec) bool { return sl.Region == region && sl.Publish != "" })
+	if at < 0 || st.Stream != nil {
+		return false
+	}
+	discards := st.Final() || st.Abort != nil && st.Abort.IsDiscarding
+	return len(st.Outputs) > 0 || discards && spec.MayHaveStaged(st, spec.Slices[at].Publish)
+}
+
 // isResized reports whether one of a region's earlier epochs ended only to be resized.
 func isResized(spec *model.Spec, st *model.State, region int) bool {
 	if st.Scaling == nil || spec.ScalingRegion() != region {

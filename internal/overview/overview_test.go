@@ -41,3 +41,15 @@ func TestDurations(t *testing.T) {
 		}
 	}
 }
+
+func TestShowCommand(t *testing.T) {
+	for uri, want := range map[string]string{
+		"s3://lake/day={day}/part-{#}.parquet": `runink show 's3://lake/day=*/part-*.parquet'`,
+		"s3://lake/it's {a}.csv":               `runink show 's3://lake/it'\''s *.csv'`,
+		"iceberg://s3://lake/orders":           `runink show 'iceberg://s3://lake/orders'`,
+	} {
+		if got := ShowCommand(&v1.RunOutput{Uri: uri}); got != want {
+			t.Errorf("%s: got %s, want %s", uri, got, want)
+		}
+	}
+}

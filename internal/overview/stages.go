@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -18,21 +19,16 @@ func Scaling(s *v1.RunScaling) string {
 	case s.Memory == 0:
 		return text
 	case s.SingleReason != "":
-		return fmt.Sprintf("%s: %s of memory for each slice; not divided into tasks, because %s", text, memory, s.SingleReason)
+		return fmt.Sprintf("%s: at least %s of memory for each slice; not divided into tasks, because %s", text, memory, s.SingleReason)
 	case s.Workers > 0 || s.WantedWorkers > 0:
-		return fmt.Sprintf("%s: %s of memory for each slice; workers: %d running, %d wanted", text, memory, s.Workers, s.WantedWorkers)
+		return fmt.Sprintf("%s: at least %s of memory for each slice; workers: %d running, %d wanted", text, memory, s.Workers, s.WantedWorkers)
 	default:
-		return fmt.Sprintf("%s: %s of memory for each slice", text, memory)
+		return fmt.Sprintf("%s: at least %s of memory for each slice", text, memory)
 	}
 }
 
-// Attempt returns the number of a region's attempt. Being resized is not an attempt.
-func Attempt(r *v1.RunRegion) uint64 {
-	if r.GetResized() {
-		return r.Epoch - 1
-	}
-	return r.GetEpoch()
-}
+// Attempt returns the number of a region's attempt. Release 0.4 reports only its epoch.
+func Attempt(r *v1.RunRegion) uint64 { return cmp.Or(r.GetAttempt(), r.GetEpoch()) }
 
 // StageTime formats the duration of a stage, or returns "" if it has not ended.
 func StageTime(s *v1.Stage) string {

@@ -300,7 +300,7 @@ func (x *Run) GetWarnings() []string {
 type RunScaling struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	InputBytes    int64                  `protobuf:"varint,1,opt,name=input_bytes,json=inputBytes,proto3" json:"input_bytes,omitempty"`          // total size of the run's sources
-	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`                                    // bytes reserved for each slice; 0 until the resized attempt is placed
+	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`                                    // the least bytes reserved for a slice without memory=; 0 until the resized attempt is placed
 	SingleReason  string                 `protobuf:"bytes,3,opt,name=single_reason,json=singleReason,proto3" json:"single_reason,omitempty"`     // why the run stays one slice; empty if it has a coordinator
 	Workers       int32                  `protobuf:"varint,4,opt,name=workers,proto3" json:"workers,omitempty"`                                  // number of workers that are running
 	WantedWorkers int32                  `protobuf:"varint,5,opt,name=wanted_workers,json=wantedWorkers,proto3" json:"wanted_workers,omitempty"` // number of workers that the coordinator can keep busy
@@ -1377,7 +1377,7 @@ type RunRegion struct {
 	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`      // pending, placed, running, done or failed
 	Slices        []*RunSlice            `protobuf:"bytes,4,rep,name=slices,proto3" json:"slices,omitempty"`    // slices that are placed together
 	Retries       int32                  `protobuf:"varint,5,opt,name=retries,proto3" json:"retries,omitempty"` // number of failed attempts
-	Resized       bool                   `protobuf:"varint,6,opt,name=resized,proto3" json:"resized,omitempty"` // one of the earlier epochs ended only to be resized, and does not count as an attempt
+	Attempt       uint64                 `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"` // like epoch, but does not count being resized, or a publisher's check of its sink; 0 from release 0.4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1447,11 +1447,11 @@ func (x *RunRegion) GetRetries() int32 {
 	return 0
 }
 
-func (x *RunRegion) GetResized() bool {
+func (x *RunRegion) GetAttempt() uint64 {
 	if x != nil {
-		return x.Resized
+		return x.Attempt
 	}
-	return false
+	return 0
 }
 
 type RunSlice struct {
@@ -1545,7 +1545,7 @@ type RunOutput struct {
 	Parts []*OutputPart          `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`  // the parts that make up the output
 	Rows  int64                  `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`   // total over all parts
 	Bytes int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"` // total over all parts
-	// The rows are only in the external system. The parts hold a manifest of its files, and bytes is their size.
+	// The rows are only in the external system. The parts have no digest, and bytes is the size of the files.
 	External      bool `protobuf:"varint,6,opt,name=external,proto3" json:"external,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3128,7 +3128,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12+\n" +
 	"\x06slices\x18\x04 \x03(\v2\x13.runink.v1.RunSliceR\x06slices\x12\x18\n" +
 	"\aretries\x18\x05 \x01(\x05R\aretries\x12\x18\n" +
-	"\aresized\x18\x06 \x01(\bR\aresized\"\xaa\x01\n" +
+	"\aattempt\x18\x06 \x01(\x04R\aattempt\"\xaa\x01\n" +
 	"\bRunSlice\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +

@@ -24,6 +24,7 @@ import (
 	"github.com/runink/runink/internal/data/firstrows"
 	"github.com/runink/runink/internal/data/spreadsheet"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
 )
@@ -86,7 +87,7 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 	case o.GetRows() == 0:
 		return h.P(g.Text("The output has no rows.")), nil
 	case o.GetExternal():
-		return h.P(g.Text("The cluster keeps no copy of the rows. To see the data in the external system, run `runink show ADDRESS`.")), nil
+		return h.P(g.Text("The cluster keeps no copy of the rows. To see the data in the external system, run `" + overview.ShowCommand(o) + "`.")), nil
 	case sink == nil:
 		return h.P(g.Text("The output's format is unknown, because the run's bundle is currently unavailable.")), nil
 	}
