@@ -74,8 +74,11 @@ func trimmedOr(text *string, fallback string) string {
 	return strings.TrimSpace(*text)
 }
 
-func setMetadata(tx *barn.Tx, _ barn.Meta, c setPayload) (none, error) {
+func setMetadata(tx *barn.Tx, m barn.Meta, c setPayload) (none, error) {
 	tx.Audit(map[string]string{"dataset": c.Name})
+	if err := addExternalTable(tx, m, c.Name); err != nil {
+		return none{}, err
+	}
 	e, err := mustFind(tx, opSet, c.Name)
 	if err != nil {
 		return none{}, err

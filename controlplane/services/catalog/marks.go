@@ -51,18 +51,37 @@ func PersonalColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
 // marksOf returns the marks for the sources of a run. pending holds the uses that are not in the catalog yet.
 func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse) (plan.Marks, error) {
 	marks := plan.Marks{}
+	if err := addSourceMarks(marks, r, spec, p, pending, func(*plan.Block) bool { return true }); err != nil {
+		return nil, err
+	}
+	isVisited := map[string]bool{spec.Herd: true}
+	for _, name := range sortedKeys(p.Definitions) { // The marks of an external table are in the catalog of its herd.
+		owner := &model.Spec{Herd: metastore.NameIn(spec.Herd, name).Herd, Params: spec.Params}
+		if isVisited[owner.Herd] {
+			continue
+		}
+		isVisited[owner.Herd] = true
+		if err := addSourceMarks(marks, r, owner, p, pending, func(b *plan.Block) bool { return b.Connector != nil }); err != nil {
+			return nil, err
+		}
+	}
+	return marks, nil
+}
+
+// addSourceMarks adds the marks that the catalog of spec.Herd has for some sources.
+func addSourceMarks(marks plan.Marks, r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse, isWanted func(*plan.Block) bool) error {
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
-		if b.Kind != plan.KindSource {
+		if b.Kind != plan.KindSource || !isWanted(b) {
 			continue
 		}
 		port := dataset.PortOf(p, b, spec.Params)
 		uris, err := urisRead(r, spec, port)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if uris, err = withOtherSpellings(r, spec.Herd, b, uris, pending); err != nil {
-			return nil, err
+			return err
 		}
 		// A pipeline can withdraw the marks that only its own contract has put on its source.
 		isDeclared := b.Contract != b.Name // An inferred schema has the name of its block.
@@ -72,7 +91,7 @@ func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse
 		for _, uri := range uris {
 			columns, err := personalColumns(r, spec.Herd, uri, port, pending, isOwn)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			if port.Query() != "" && uri == port.URI { // All queries of a database share this entry, but not their aliases.
 				columns = slices.DeleteFunc(columns, func(f plan.Field) bool { return f.PII == dataset.DerivedPII })
@@ -87,13 +106,13 @@ func marksOf(r barn.Reader, spec *model.Spec, p *plan.Plan, pending []datasetUse
 			return originColumns(r, spec.Herd, b, uris, pending, isOwn)
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if len(inherited) > 0 {
 			marks[b.Name] = append(marks[b.Name], inherited...)
 		}
 	}
-	return marks, nil
+	return nil
 }
 
 // originColumns returns the PII columns of the tables that a source reads through a view or a partition.
@@ -170,8 +189,8 @@ func personalColumns(r barn.Reader, herd, uri string, source dataset.Port, pendi
 	return columns, err
 }
 
-// inheritedColumns returns the columns of a managed table that derive from a column that a user has marked in the entry of
-// another. They are not stored, so that they go when the user removes the mark. For HERD.SCHEMA.TABLE, it returns all marks of that herd's table.
+// inheritedColumns returns the columns of a managed table that derive from a column that is marked in the entry of
+// another. They are not stored, so that they go with that mark. For HERD.SCHEMA.TABLE, it returns all marks of that herd's table.
 func inheritedColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
 	name, isTable := strings.CutPrefix(uri, plan.TableScheme)
 	if !isTable {
@@ -187,8 +206,8 @@ func inheritedColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
 	}
 	inherited, err := origins.Marks(func(table string) ([]plan.Field, error) {
 		from := metastore.NameIn(herd, table)
-		e, _, err := entries.Get(r, governance.DatasetKey(governance.DatasetID(from.Herd, plan.TableScheme+from.Table)))
-		if err != nil || !e.Curated {
+		e, exists, err := entries.Get(r, governance.DatasetKey(governance.DatasetID(from.Herd, plan.TableScheme+from.Table)))
+		if err != nil || !exists {
 			return nil, err
 		}
 		reported, err := e.reportedColumns(r)

@@ -93,13 +93,19 @@ type check struct {
 	Assertions []dataset.Assertion `json:"assertions"`
 }
 
-// find returns the entry of a dataset. name may contain either the catalog URI or the URI that a pipeline uses.
+// find returns the entry of a dataset. name may contain either the catalog URI or the URI that a pipeline uses, also that of
+// an external table.
 func find(r barn.Reader, name string) (e entry, ok bool, err error) {
 	if e, ok, err = entries.Get(r, governance.DatasetKey(name)); ok || err != nil {
 		return e, ok, err
 	}
 	if name, err = governance.Resolve(r, name); err != nil {
 		return e, false, err
+	}
+	if t, err := externalTableNamed(r, name); err != nil {
+		return e, false, err
+	} else if t != nil {
+		name = governance.DatasetID(t.Herd, t.Definition.Dataset)
 	}
 	return entries.Get(r, governance.DatasetKey(name))
 }

@@ -39,27 +39,34 @@ func (s *site) must(_ any, err error) {
 
 func (s *site) setTag(table string, edit *v1.CatalogEdit) {
 	s.T.Helper()
-	edit.Column = "a"
-	s.must(v1.NewCatalogServiceClient(s.Operator()).Set(s.Context(), &v1.SetCatalogRequest{Name: herd + "/table://" + table, Edits: []*v1.CatalogEdit{edit}}))
+	s.tagDataset(plan.TableScheme+table, edit)
 }
 
-// Tables are copied, appended to, restored and dropped at random, and the runs are deleted. One table then gets a mark. That
-// must at once hide every table that has its rows, and none that never had any.
+func (s *site) tagDataset(uri string, edit *v1.CatalogEdit) {
+	s.T.Helper()
+	edit.Column = "a"
+	s.must(v1.NewCatalogServiceClient(s.Operator()).Set(s.Context(), &v1.SetCatalogRequest{Name: herd + "/" + uri, Edits: []*v1.CatalogEdit{edit}}))
+}
+
+// Tables are copied, appended to, restored and dropped at random, and the runs are deleted. One table, or the file from
+// which it was loaded, then gets a mark. That must at once hide every table that has its rows, and none that never had any.
 func TestLateMarkReachesEveryCopy(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
-	for seed := range uint64(9) {
+	for seed := range uint64(12) {
 		r, source := rand.New(rand.NewPCG(seed, 0)), fmt.Sprintf("s%d_source", seed)
 		load := pipeline{Name: fmt.Sprint("load", seed), Text: "secret\n", File: source + ".jsonl", Writes: []string{source}}
 		s.run(load)
 		hasRows, hadRows := s.copyAtRandom(r, source)
 		load.Column = email
-		switch seed % 3 {
+		switch seed % 4 {
 		case 0:
 			s.run(load)
 		case 1:
 			s.newProject(load.Name, load).mustApply()
-		default:
+		case 2:
 			s.setTag(source, &v1.CatalogEdit{AddTags: []string{"pii"}})
+		default:
+			s.tagDataset("file://"+load.File, &v1.CatalogEdit{AddTags: []string{"pii"}})
 		}
 		marked := s.marked()
 		for table, has := range hasRows {
