@@ -15,7 +15,7 @@ import (
 // runPipeline runs a pipeline to completion and, if outputs is not empty, downloads its outputs into that directory.
 func (d *devCluster) runPipeline(ctx context.Context, file, herd, outputs string) error {
 	idFile := filepath.Join(filepath.Dir(d.dir.config()), "run-id")
-	if err := d.runCommand(ctx, "run", file, "--herd", herd, "--wait", "--id-file", idFile); err != nil || outputs == "" {
+	if err := d.runCommand(ctx, "run", file, "--herd", herd, "--wait", "--usage", "--id-file", idFile); err != nil || outputs == "" {
 		return err
 	}
 	data, err := os.ReadFile(idFile)

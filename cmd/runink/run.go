@@ -152,7 +152,7 @@ show the program's output instead, and exit with its exit code.`,
 	fl.BoolVarP(&f.wait, "wait", "w", false, "follow the run until it finishes")
 	fl.BoolVar(&f.local, "local", false, "run the pipeline on this machine")
 	fl.BoolVar(&f.watch, "watch", false, "run again whenever the pipeline's code is saved (with --local)")
-	fl.BoolVar(&f.usage, "usage", false, "show each block's time, memory and spilled bytes even for a small local run")
+	fl.BoolVar(&f.usage, "usage", false, "show each block's time, memory and spilled bytes, even for a small local run or after a successful --wait")
 	fl.BoolVar(&f.reread, "reread", false, "ignore saved positions: read resume=true sources in full, and restart follow=true sources")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "show where the run would be placed without submitting it")
 	return c
@@ -194,7 +194,7 @@ func runRemote(c *cobra.Command, api *apiclient.Client, file string, f runFlags)
 			fmt.Fprintf(c.ErrOrStderr(), "submitted; follow it with `runink watch %s`\n", run.Id)
 		})
 	}
-	return watchRun(c, api, run.Id)
+	return watchRun(c, api, run.Id, !f.usage)
 }
 
 // submitRun submits a run and prints its warnings.

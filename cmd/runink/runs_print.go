@@ -15,8 +15,30 @@ import (
 	"github.com/runink/runink/internal/units"
 )
 
-// printRun prints one run, with the placement and progress of its slices.
-func printRun(w io.Writer, r *v1.Run) {
+func printRunOrSummary(w io.Writer, r *v1.Run, isBrief bool) {
+	if !isBrief || r.State != "succeeded" {
+		printRun(w, r)
+		return
+	}
+	printRunState(w, r)
+	if len(r.NotEnforced) > 0 {
+		fmt.Fprintf(w, "  not enforced: %s\n", plural(len(r.NotEnforced), "guarantee"))
+	}
+	_, counts := overview.CollapseQueries(r.Blocks, r.Counts)
+	counts = maps.Clone(counts)
+	if maps.DeleteFunc(counts, func(_ string, c *v1.BlockCount) bool { return rejections(c) == 0 }); len(counts) > 0 {
+		fmt.Fprintln(w)
+		printCounts(w, counts)
+	}
+	printQuality(w, slices.DeleteFunc(slices.Clone(r.Quality), (*v1.QualityResult).GetPassed))
+	if len(r.Outputs) > 0 {
+		fmt.Fprintln(w)
+		printOutputs(w, r)
+	}
+	fmt.Fprintf(w, "\nfor details: runink ps %s\n", r.Id)
+}
+
+func printRunState(w io.Writer, r *v1.Run) {
 	fmt.Fprintf(w, "run %s (%s) in herd %s: %s", r.Id, r.Name, r.Herd, r.State)
 	if d := runDuration(r); d != "" {
 		fmt.Fprintf(w, ", %s", d)
@@ -28,6 +50,11 @@ func printRun(w io.Writer, r *v1.Run) {
 	if r.Hint != "" {
 		fmt.Fprintf(w, "  hint: %s\n", r.Hint)
 	}
+}
+
+// printRun prints one run, with the placement and progress of its slices.
+func printRun(w io.Writer, r *v1.Run) {
+	printRunState(w, r)
 	if text := formatSchedulingOptions(r.Terms); text != "" {
 		fmt.Fprintf(w, "  %s\n", text)
 	}

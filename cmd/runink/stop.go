@@ -36,7 +36,7 @@ rows. Windows stay open, and the pipeline's next run resumes from that checkpoin
 				r, err = v1.NewStreamServiceClient(api).Stop(c.Context(), &v1.StopStreamRequest{Id: r.Id, Drain: drain})
 				if err == nil && !finalState(r.State) {
 					fmt.Fprintf(c.ErrOrStderr(), "taking a checkpoint; use `runink stop --kill %s` to stop without one\n", r.Id)
-					return watchRun(c, api, r.Id)
+					return watchRun(c, api, r.Id, false)
 				}
 			}
 			if err != nil {

@@ -32,7 +32,7 @@ as one JSON object per line.`,
 		Example: "  runink watch 1hkz3v0c8q2m4x7a",
 		Args:    exactArgs(1, "one RUN"),
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			return watchRun(c, api, args[0])
+			return watchRun(c, api, args[0], false)
 		}),
 	}
 	addClientFlags(c)
@@ -40,18 +40,18 @@ as one JSON object per line.`,
 	return c
 }
 
-// watchRun displays a run until it finishes.
-func watchRun(c *cobra.Command, api *apiclient.Client, id string) error {
+// watchRun displays a run until it finishes. If isBrief is set, a run that succeeds leaves only a few lines.
+func watchRun(c *cobra.Command, api *apiclient.Client, id string, isBrief bool) error {
 	form, err := c.Flags().GetString("output")
 	if err != nil {
 		return err
 	}
-	show := (&runChangePrinter{w: c.OutOrStdout()}).show
+	show := (&runChangePrinter{w: c.OutOrStdout(), isBrief: isBrief}).show
 	switch {
 	case form != "table":
 		show = func(r *v1.Run) error { return emit(c, r, nil) }
 	case clibase.IsTerminal(c.OutOrStdout()):
-		show = (&runScreen{w: c.OutOrStdout()}).show
+		show = (&runScreen{w: c.OutOrStdout(), isBrief: isBrief}).show
 	}
 	last, err := followRun(c.Context(), api, id, show)
 	if err != nil {
@@ -104,14 +104,15 @@ func followRun(ctx context.Context, api *apiclient.Client, id string, show func(
 
 // runScreen redraws a run in place on a terminal.
 type runScreen struct {
-	w     io.Writer
-	lines int
+	w       io.Writer
+	isBrief bool
+	lines   int
 }
 
 func (s *runScreen) show(r *v1.Run) error {
 	var b bytes.Buffer
 	t := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
-	printRun(t, abridge(r))
+	printRunOrSummary(t, abridge(r), s.isBrief)
 	if err := t.Flush(); err != nil {
 		return err
 	}
@@ -162,6 +163,7 @@ func stageLine(s *v1.Stage) string {
 // runChangePrinter prints one line per change, and the full table when the run finishes.
 type runChangePrinter struct {
 	w         io.Writer
+	isBrief   bool // only the run's own state is followed
 	lastLines map[string]string
 }
 
@@ -199,6 +201,9 @@ func (s *runChangePrinter) show(r *v1.Run) error {
 		key := fmt.Sprint("/stage/", stage.Number)
 		lines[key], order = stageLine(stage), append(order, key)
 	}
+	if s.isBrief {
+		order = order[:1]
+	}
 	var b strings.Builder
 	for _, k := range order {
 		if s.lastLines[k] != lines[k] {
@@ -211,6 +216,6 @@ func (s *runChangePrinter) show(r *v1.Run) error {
 	}
 	fmt.Fprintln(s.w)
 	t := tabwriter.NewWriter(s.w, 0, 8, 2, ' ', 0)
-	printRun(t, r)
+	printRunOrSummary(t, r, s.isBrief)
 	return t.Flush()
 }

@@ -129,7 +129,7 @@ func TestAQueryAppearsAsOneStep(t *testing.T) {
 	s := newQuerySite(t, "")
 	const rule = `@quality("sql", query="SELECT min(price) / 2 FROM sales", mustBeLessThan=0)`
 	file := s.file("totals.dsl", strings.Replace(queryPipeline, "fail)", "fail) "+rule, 1))
-	shown := s.expect(`(?s)\ntotals +3 +1 .*passed +-2.5 `, "run", file, "--wait")
+	shown := s.expect(`(?s)\ntotals +3 +1 .*passed +-2.5 `, "run", file, "--wait", "--usage")
 	shown += s.expect(`totals \(step\).*\n.*sales.csv`, "lineage", "--up", "shop/file://out.csv")
 	shown += s.expect(`totals \(step\), column total.*\n.*sales.csv, column price`, "lineage", "--up", "shop/file://out.csv", "--column", "total")
 	shown += s.expect(`day +date`, "catalog", "get", "shop/file://out.csv")
