@@ -23,7 +23,7 @@ const (
 	sslVerifyIdentity = "verify_identity"
 )
 
-var serverKind = sqldb.ServerKind{Name: "MySQL", Scheme: "mysql", HostVariable: "MYSQL_HOST"}
+var serverKind = sqldb.ServerKind{Name: "MySQL", Scheme: "mysql", HostVariable: "MYSQL_HOST", Dialect: dialect}
 
 // parsedEndpoint holds an endpoint's location and options.
 type parsedEndpoint struct {

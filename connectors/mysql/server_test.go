@@ -98,6 +98,7 @@ func TestServer(t *testing.T) {
 		{"declared", testDeclaredTypes},
 		{"relations", testRelations},
 		{"divided", testDivided},
+		{"parameters", testParams},
 		{"mutual TLS", testMutualTLS},
 		{"restart", testRestart},
 	} {

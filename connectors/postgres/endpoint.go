@@ -49,7 +49,7 @@ const (
 	opTruncate = "truncate"
 )
 
-var serverKind = sqldb.ServerKind{Name: "PostgreSQL", Scheme: "postgres", HostVariable: "PGHOST", DatabaseVariable: "PGDATABASE"}
+var serverKind = sqldb.ServerKind{Name: "PostgreSQL", Scheme: "postgres", HostVariable: "PGHOST", DatabaseVariable: "PGDATABASE", Dialect: dialect}
 
 // parsedEndpoint holds an endpoint's location and options.
 type parsedEndpoint struct {

@@ -32,6 +32,7 @@ type ServerKind struct {
 	// HostVariable and DatabaseVariable are the environment variables that can supply the host and the database
 	// name. They may be empty.
 	HostVariable, DatabaseVariable string
+	Dialect                        Dialect
 }
 
 // Location identifies the server, database, and table or query of an endpoint.
@@ -82,6 +83,9 @@ func (s ServerKind) ParseEndpoint(e connector.Endpoint, defaults Location, extra
 	if err := s.check(&loc, e.Sink); err != nil {
 		return Location{}, err
 	}
+	if loc.Query, err = s.Dialect.bind(loc.Query, e.Params); err != nil {
+		return Location{}, err
+	}
 	return loc, loc.checkResume(e)
 }
 
@@ -126,17 +130,6 @@ func (s ServerKind) check(loc *Location, sink bool) error {
 	return nil
 }
 
-// RejectParameters rejects ${name} in an endpoint's options, because the server would treat it as literal text. Call
-// it from Plan, where parameters have not been substituted yet.
-func RejectParameters(e connector.Endpoint) error {
-	for name, value := range e.Options {
-		if strings.Contains(value, "${") {
-			return connector.InvalidField(name, "use the parameter in the URI, or in a filter step after the source", "%s= cannot contain parameters", name)
-		}
-	}
-	return nil
-}
-
 // Credentials splits a secret of the form USER:PASSWORD.
 func (s ServerKind) Credentials(auth string) (user, password string, err error) {
 	user, password, ok := strings.Cut(strings.TrimSpace(auth), ":")
@@ -160,6 +153,7 @@ func (s ServerKind) Facts(e connector.Endpoint, loc *Location) connector.Facts {
 	delete(options, optionCollation)
 	return connector.Facts{
 		Hosts: []string{loc.Address()}, Format: "csv", Options: options, Namespace: s.Scheme + "://" + loc.Address(),
-		Alone: !e.Sink, // the splits are read from a snapshot, which only the listing process holds
+		BindsParams: len(e.Params) > 0,
+		Alone:       !e.Sink, // the splits are read from a snapshot, which only the listing process holds
 	}
 }

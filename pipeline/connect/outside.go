@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
@@ -23,7 +26,7 @@ type Connectors struct {
 	Plan *plan.Plan
 	// Secrets holds the values of the secrets that blocks pass to their connectors, by path.
 	Secrets    map[string]string
-	Params     map[string]string // of the run; required if a block has a range
+	Params     map[string]string // of the run; required if a block has a range, or parameters in its options
 	Log        io.Writer
 	Egress     *os.File    // see Options
 	Prefetcher *Prefetcher // sources that the compiler has already sampled; may be nil
@@ -78,8 +81,28 @@ func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
 		e.Columns = SinkColumns(o.Plan.Schemas[b.In[0]].Fields)
 		declareRecordedShapes(e.Columns, b.FileOptions().Types)
 	}
-	e.Follow = b.IsStreaming()
+	if e.Follow = b.IsStreaming(); !e.Sink {
+		e.Params = ParamsIn(e.Options, o.Plan.Params, o.Params)
+	}
 	return e
+}
+
+// ParamsIn returns connector.Endpoint.Params for the options of a source. values is nil outside a run.
+func ParamsIn(options map[string]string, declared []plan.Param, values map[string]string) (params []connector.Param) {
+	for _, d := range declared {
+		isNamedIn := func(option string) bool { return strings.Contains(option, "${"+d.Name+"}") }
+		if !slices.ContainsFunc(slices.Collect(maps.Values(options)), isNamedIn) {
+			continue
+		}
+		p := connector.Param{Name: d.Name, Type: d.Type, IsLocal: d.IsLocal}
+		if value, isSet := values[d.Name]; isSet {
+			p.Value = &value
+		} else if !d.Required && !d.DefaultsToNow() {
+			p.Value = &d.Default
+		}
+		params = append(params, p)
+	}
+	return params
 }
 
 // declareRecordedShapes gives a sink's columns the types that a file would record in its metadata.

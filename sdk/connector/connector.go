@@ -146,6 +146,18 @@ type Endpoint struct {
 	Usage Usage `json:"usage,omitzero"`
 	// Range is set only during a run, and only with Facts.TimeRanges.
 	Range *TimeRange `json:"range,omitempty"`
+	// Params holds the pipeline's parameters that the options of a source name as ${name}. See Facts.BindsParams.
+	Params []Param `json:"params,omitempty"`
+}
+
+// Param is a parameter of a pipeline.
+type Param struct {
+	Name string `json:"name"`
+	Type string `json:"type"` // string, int, float, bool, duration or time
+	// IsLocal is true for a time without a zone, which Value shows as UTC.
+	IsLocal bool `json:"local,omitempty"`
+	// Value has the syntax of --param. Outside a run it is the default, or nil if there is none.
+	Value *string `json:"value,omitempty"`
 }
 
 // TimeRange selects the rows in which a column lies in [From, To). A date, or a timestamp without a zone, counts as UTC.
@@ -273,6 +285,8 @@ type Facts struct {
 	// TimeRanges is true if the connector uses Endpoint.Range. A source may then omit the rows outside it. A sink accepts
 	// mode=overwrite and time=, with which each publication replaces exactly the rows inside it.
 	TimeRanges bool `json:"time_ranges,omitempty"`
+	// BindsParams is true if this source cannot run without Endpoint.Params, which requires plan version 5.
+	BindsParams bool `json:"binds_params,omitempty"`
 	// Namespace and Name identify the dataset according to the OpenLineage naming conventions.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`
