@@ -30,12 +30,13 @@ func recordOrigins(ctx context.Context, stderr io.Writer, p *plan.Plan, secrets 
 			continue
 		}
 		auth := cmp.Or(string(secrets[b.Auth()]), os.Getenv(plan.SecretVariable(b.Auth())))
-		if isSampled := b.Contract == b.Name; !isSampled && auth == "" {
+		usage, err := connector.UsageOf(b.Connector.Options)
+		if isSampled := b.Contract == b.Name; usage.IsTraced || !isSampled && auth == "" {
 			continue
 		}
-		err := timeouts[b.Connector.Namespace]
+		err = cmp.Or(err, timeouts[b.Connector.Namespace])
 		if err == nil {
-			err = traceSource(ctx, stderr, b, auth)
+			err = traceSource(ctx, stderr, p, b, auth)
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			timeouts[b.Connector.Namespace] = err
@@ -47,7 +48,7 @@ func recordOrigins(ctx context.Context, stderr io.Writer, p *plan.Plan, secrets 
 	}
 }
 
-func traceSource(ctx context.Context, stderr io.Writer, b *plan.Block, auth string) error {
+func traceSource(ctx context.Context, stderr io.Writer, p *plan.Plan, b *plan.Block, auth string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	program, err := connect.Find(plan.Scheme(b.URI))
@@ -55,6 +56,7 @@ func traceSource(ctx context.Context, stderr io.Writer, b *plan.Block, auth stri
 		return err
 	}
 	e := connector.Endpoint{Block: b.Name, URI: b.URI, Options: b.Connector.Options, Auth: auth, Resume: b.Connector.Resume, Follow: b.IsStreaming()}
+	e.Params = connect.ParamsIn(e.Options, p.Params, nil)
 	c, err := connect.New(program, e, connect.Options{Log: stderr})
 	if err != nil {
 		return err

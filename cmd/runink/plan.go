@@ -250,7 +250,11 @@ func printRange(w io.Writer, b *plan.Block) {
 	if b.Range.IncludesTo {
 		upTo = "<="
 	}
-	fmt.Fprintf(w, "%s %s %s the rows with ${%s} <= %s %s ${%s}\n", b.Kind, b.Name, verb, b.Range.From, b.Range.Column, upTo, b.Range.To)
+	from, to := b.Range.From, b.Range.To
+	if !b.Range.IsConstant() {
+		from, to = "${"+from+"}", "${"+to+"}"
+	}
+	fmt.Fprintf(w, "%s %s %s the rows with %s <= %s %s %s\n", b.Kind, b.Name, verb, from, b.Range.Column, upTo, to)
 }
 
 // printPlannedStages prints how a batch pipeline is divided if its input is large.

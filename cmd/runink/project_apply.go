@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -103,7 +104,7 @@ func planProject(c *cobra.Command, dir string, archs []string) error {
 	if err != nil {
 		return err
 	}
-	changes, err := d.schedules().PlanProject(c.Context(), proposal)
+	changes, err := d.changesOf(proposal)
 	if err != nil {
 		return cmp.Or(d.report(c), err)
 	}
@@ -117,6 +118,29 @@ func planProject(c *cobra.Command, dir string, archs []string) error {
 		fmt.Fprintf(w, "%s; %s\n", describeProject(d.current), summary)
 	})
 	return cmp.Or(err, diagnosed, firstConflict(changes.Changes))
+}
+
+// changesOf asks the cluster what a proposal changes. The cluster does not compile SQL, so the broken views are found here.
+func (d *deployment) changesOf(proposal *v1.PlanProjectRequest) (*v1.ProjectPlan, error) {
+	resp, err := d.schedules().PlanProject(d.c.Context(), proposal)
+	for _, change := range resp.GetChanges() {
+		i := slices.IndexFunc(d.Pipelines, func(x *project.Pipeline) bool { return x.Name == change.Pipeline })
+		if !change.Breaking || i < 0 || d.Pipelines[i].Result == nil {
+			continue
+		}
+		p, written := d.Pipelines[i].Plan(), map[string]*table.Info{}
+		for k := range p.Blocks {
+			if sink := &p.Blocks[k]; sink.Kind == plan.KindSink && sink.ManagedTable() != "" {
+				written[sink.ManagedTable()] = &table.Info{Schema: table.SchemaOf(p, sink, p.MaskedColumns(sink, false))}
+			}
+		}
+		broken, err := viewsBrokenBy(d.c, d.api, d.Target.Herd, written)
+		if err != nil {
+			return nil, err
+		}
+		change.Breaks = append(change.Breaks, broken...)
+	}
+	return resp, err
 }
 
 func firstConflict(changes []*v1.ProjectChange) error {
@@ -139,7 +163,7 @@ func (d *deployment) apply(req *v1.ApplyProjectRequest) error {
 	if err != nil {
 		return err
 	}
-	changes, err := d.schedules().PlanProject(c.Context(), proposal)
+	changes, err := d.changesOf(proposal)
 	if err != nil {
 		return err
 	}

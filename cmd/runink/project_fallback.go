@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/runink/runink/internal/data/table"
@@ -41,11 +42,15 @@ func (r *clusterRunner) useFallback(p *plan.Plan) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range p.ManagedTables(plan.KindSource) {
+	for _, name := range append(slices.Sorted(maps.Keys(p.Definitions)), p.ManagedTables(plan.KindSource)...) {
 		if named, _ := plan.SplitHerd(name, ""); named != "" || name == plan.AnnotationsTable || r.isWritten[name] || slices.Contains(existing, name) {
 			continue
 		}
 		fmt.Fprintf(r.c.ErrOrStderr(), "%s reads table %s from herd %s\n", p.Name, name, r.fallback)
+		if digest, isDefined := p.Definitions[name]; isDefined {
+			delete(p.Definitions, name)
+			p.Definitions[plan.InHerd(r.fallback, name)] = digest
+		}
 		for i := range p.Blocks {
 			if b := &p.Blocks[i]; b.Kind == plan.KindSource && b.ManagedTable() == name {
 				b.URI = plan.TableScheme + plan.InHerd(r.fallback, name)

@@ -26,16 +26,19 @@ func printProjectChanges(w io.Writer, changes []*v1.ProjectChange) {
 		}
 		row(w, name, details)
 		for _, broken := range change.Breaks {
-			if len(broken.Columns) > 0 {
-				row(w, " ", "breaks "+broken.Name+": "+strings.Join(broken.Columns, ", "))
-			} else {
-				row(w, " ", "breaks "+broken.Name)
-			}
+			row(w, " ", describeBreak(broken))
 		}
 		if change.Conflict != "" {
 			row(w, " ", "conflict: "+change.Conflict)
 		}
 	}
+}
+
+func describeBreak(broken *v1.BrokenPipeline) string {
+	if len(broken.Columns) == 0 {
+		return "breaks " + broken.Name
+	}
+	return "breaks " + broken.Name + ": " + strings.Join(broken.Columns, ", ")
 }
 
 func countChanges(changes []*v1.ProjectChange) string {

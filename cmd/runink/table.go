@@ -59,12 +59,14 @@ func printTables(w io.Writer, tables ...*v1.ManagedTable) {
 
 func newTableGetCmd() *cobra.Command {
 	var version int32
-	c := newTableActionCmd("get", "Show the columns of a table", func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error {
-		t, err := cl.Get(c.Context(), &v1.GetTableRequest{Herd: herd, Name: name, Version: version})
+	c := newTableActionCmd("get", "Show the columns of a table", func(c *cobra.Command, api *apiclient.Client, herd, name string) error {
+		t, err := v1.NewTableServiceClient(api).Get(c.Context(), &v1.GetTableRequest{Herd: herd, Name: name, Version: version})
 		if err != nil {
 			return err
 		}
-		t.Schema = nil // only for the compiler
+		if t.Schema = nil; t.Definition != nil { // Both are only for the compiler.
+			t.Definition.Inspection = nil
+		}
 		return emit(c, t, func(w io.Writer) {
 			printTables(w, t)
 			if t.PartitionBy != "" {
@@ -75,7 +77,7 @@ func newTableGetCmd() *cobra.Command {
 			for _, column := range t.Columns {
 				row(w, column.Name, column.Type, column.Pii)
 			}
-			printDefinition(w, t.Definition)
+			printDefinition(w, t.Herd, t.Definition)
 		})
 	})
 	c.Flags().Int32Var(&version, "version", 0, "version to show (default: the latest)")
@@ -84,8 +86,8 @@ func newTableGetCmd() *cobra.Command {
 }
 
 func newTableHistoryCmd() *cobra.Command {
-	c := newTableActionCmd("history", "List the versions of a table", func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error {
-		resp, err := cl.History(c.Context(), &v1.TableHistoryRequest{Herd: herd, Name: name})
+	c := newTableActionCmd("history", "List the versions of a table", func(c *cobra.Command, api *apiclient.Client, herd, name string) error {
+		resp, err := v1.NewTableServiceClient(api).History(c.Context(), &v1.TableHistoryRequest{Herd: herd, Name: name})
 		if err != nil {
 			return err
 		}
@@ -106,8 +108,8 @@ func newTableHistoryCmd() *cobra.Command {
 
 func newTableRestoreCmd() *cobra.Command {
 	var version int32
-	c := newTableActionCmd("restore", "Give a table the rows of an earlier version", func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error {
-		t, err := cl.Restore(c.Context(), &v1.RestoreTableRequest{Herd: herd, Name: name, Version: version})
+	c := newTableActionCmd("restore", "Give a table the rows of an earlier version", func(c *cobra.Command, api *apiclient.Client, herd, name string) error {
+		t, err := v1.NewTableServiceClient(api).Restore(c.Context(), &v1.RestoreTableRequest{Herd: herd, Name: name, Version: version})
 		if err != nil {
 			return err
 		}
@@ -129,14 +131,16 @@ func newTableRestoreCmd() *cobra.Command {
 }
 
 func newTableDropCmd() *cobra.Command {
-	return newTableActionCmd("drop", "Remove a table with all its versions", func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error {
-		_, err := cl.Drop(c.Context(), &v1.DropTableRequest{Herd: herd, Name: name})
-		return err
+	return newTableActionCmd("drop", "Remove a table with all its versions", func(c *cobra.Command, api *apiclient.Client, herd, name string) error {
+		return changeTable(c, api, herd, name, nil, func() error {
+			_, err := v1.NewTableServiceClient(api).Drop(c.Context(), &v1.DropTableRequest{Herd: herd, Name: name})
+			return err
+		})
 	})
 }
 
 // newTableActionCmd returns a command that applies action to one table.
-func newTableActionCmd(verb, short string, action func(c *cobra.Command, cl v1.TableServiceClient, herd, name string) error) *cobra.Command {
+func newTableActionCmd(verb, short string, action func(c *cobra.Command, api *apiclient.Client, herd, name string) error) *cobra.Command {
 	var herd string
 	c := &cobra.Command{
 		Use: verb + " TABLE", Short: short, Args: exactArgs(1, "one TABLE"),
@@ -146,13 +150,12 @@ func newTableActionCmd(verb, short string, action func(c *cobra.Command, cl v1.T
 			if err != nil {
 				return err
 			}
-			cl := v1.NewTableServiceClient(api)
 			if herd == "" {
-				if herd, err = herdOfTable(c, cl, name); err != nil {
+				if herd, err = herdOfTable(c, v1.NewTableServiceClient(api), name); err != nil {
 					return err
 				}
 			}
-			return action(c, cl, herd, name)
+			return action(c, api, herd, name)
 		}),
 	}
 	c.Flags().StringVar(&herd, "herd", "", "herd of the table, if several herds have one with this name")

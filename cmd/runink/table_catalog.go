@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -64,9 +63,7 @@ func (t clusterTables) Names(ctx context.Context, herd string) (names []string, 
 }
 
 func (t clusterTables) Find(ctx context.Context, herd, name string, version int) (info table.Info, err error) {
-	reader := cmp.Or(herd, t.herd)
-	isQualified := strings.Count(name, ".") == 2
-	if herd, name = plan.SplitHerd(name, reader); herd == "" {
+	if herd, name = plan.SplitHerd(name, cmp.Or(herd, t.herd)); herd == "" {
 		return info, errs.E(errs.NotFound, "", "the herd of table %s is unknown", name).WithHint("add --herd NAME")
 	}
 	err = t.call(ctx, func(ctx context.Context, cl v1.TableServiceClient) error {
@@ -76,11 +73,12 @@ func (t clusterTables) Find(ctx context.Context, herd, name string, version int)
 		} else if err != nil {
 			return err
 		}
-		if d := definitionOf(found); d != nil && isQualified {
-			return errs.E(errs.Unimplemented, "", "%s %s of herd %s can be read only there, and without the herd in its name", d.Kind(), name, herd).
-				WithHint("read its tables instead")
+		info.Rows, info.Definition, info.PartitionColumn = found.Rows, definitionOf(found), found.PartitionColumn
+		if text := found.GetDefinition().GetInspection(); len(text) > 0 {
+			if err := json.Unmarshal(text, &info.Definition.Inspection); err != nil {
+				return err
+			}
 		}
-		info.Rows, info.Definition = found.Rows, definitionOf(found)
 		return json.Unmarshal(found.Schema, &info.Schema)
 	})
 	return info, err

@@ -16,9 +16,11 @@ import (
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/tabledir"
+	"github.com/runink/runink/sdk/connector"
 )
 
 type tablePutFlags struct {
@@ -66,7 +68,9 @@ func (f *tablePutFlags) put(c *cobra.Command, arg string) error {
 		return err
 	}
 	if d.Kind() == table.KindExternal {
-		d.Dataset = dataset.Ports(r.Plans[0], nil)[0].URI
+		if err := completeExternalTable(c, d, r.Plans[0]); err != nil {
+			return err
+		}
 	}
 	if f.isLocal {
 		err = tabledir.In(".").Define(name, d, schema)
@@ -76,6 +80,15 @@ func (f *tablePutFlags) put(c *cobra.Command, arg string) error {
 	if err == nil {
 		fmt.Fprintf(c.OutOrStdout(), "%s %s has %s\n", d.Kind(), name, plural(len(schema.Fields), "column"))
 	}
+	return err
+}
+
+// completeExternalTable adds what the catalog needs. p reads only that table.
+func completeExternalTable(c *cobra.Command, d *table.Definition, p *plan.Plan) error {
+	recordOrigins(c.Context(), c.ErrOrStderr(), p, nil)
+	source := dataset.Ports(p, nil)[0]
+	usage, err := connector.UsageOf(source.Block.Connector.Options)
+	d.Dataset, d.Inspection.Origins = source.URI, usage.Origins
 	return err
 }
 
@@ -114,13 +127,20 @@ func putDefinition(c *cobra.Command, herd, name string, d *table.Definition, sch
 	if req.Schema, err = json.Marshal(schema); err != nil {
 		return err
 	}
+	if d.Inspection != nil {
+		if req.Definition.Inspection, err = json.Marshal(d.Inspection); err != nil {
+			return err
+		}
+	}
 	api, err := dialAPI(c)
 	if err != nil {
 		return err
 	}
 	defer api.Close()
-	_, err = v1.NewTableServiceClient(api).Put(c.Context(), req)
-	return err
+	return changeTable(c, api, herd, name, &table.Info{Schema: schema, Definition: d}, func() error {
+		_, err := v1.NewTableServiceClient(api).Put(c.Context(), req)
+		return err
+	})
 }
 
 // definitionOf returns nil for a table with files.
@@ -132,13 +152,16 @@ func definitionOf(t *v1.ManagedTable) *table.Definition {
 	return &table.Definition{Query: d.Query, Postgres: d.Postgres, Reads: d.Reads, URI: d.Uri, Options: d.Options, Dataset: d.Dataset}
 }
 
-func printDefinition(w io.Writer, d *v1.TableDefinition) {
+func printDefinition(w io.Writer, herd string, d *v1.TableDefinition) {
 	if d == nil {
 		return
 	}
 	text := strings.TrimSpace(d.Query) + d.Uri
 	for _, key := range slices.Sorted(maps.Keys(d.Options)) {
 		text += fmt.Sprintf(", %s=%q", key, d.Options[key])
+	}
+	if d.Dataset != "" {
+		text += "\nin the catalog: " + herd + "/" + d.Dataset
 	}
 	fmt.Fprintf(w, "\n%s\n", clibase.AppendEscaped(nil, []byte(strings.ReplaceAll(text, "\t", "    ")), "\n"))
 }

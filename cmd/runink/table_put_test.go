@@ -2,6 +2,7 @@ package main
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
@@ -37,6 +38,19 @@ func TestLocalViews(t *testing.T) {
 	expectCommand(t, exitOK, `@language\("0.5"\)`, "sql", "FROM pg", "--dsl")
 	expectCommand(t, exitUsage, "requires language 0.5", "sql", "FROM pg", "--language", "0.4")
 
+	source := func(status int, want string, blocks ...string) {
+		t.Helper()
+		writeTree(t, ".", map[string]string{"p.dsl": "@language(\"0.5\")\nScenario: P\n\n" + strings.Join(blocks, "\n\n") + "\n\n@sink(\"table://copy\", on_error=fail)\n"})
+		expectCommand(t, status, want, "run", "--local", "p.dsl")
+	}
+	const duck, pg = `@source("table://shop.duck", on_error=fail)`, `@source("table://pg", name=whole, on_error=fail)`
+	source(exitOK, "", duck)
+	query("half 3.5 1", "FROM copy")
+	source(exitOK, "", duck, pg, `@step("filter", from=whole, where="half > 1", on_error=fail)`, `@discard("unused", from=duck)`)
+	query("half 3", "FROM copy")
+	source(exitUsage, "several sources above it", duck, pg)
+	source(exitUsage, `p.dsl:4:23: .*no key "max_rejected".*cannot have a contract`, `@source("table://pg", max_rejected=1) @contract("none.odcs.yaml")`)
+
 	for text, want := range map[string]string{
 		"SELECT\n  nope FROM numbers": `view.sql:2:3: .*unknown column`, `SELECT total AS half FROM "both"`: "view pg reads itself",
 		"FROM read('numbers.csv')": "a view can read only tables", "SELECT ${n}": "parameter", "SELECT 1; SELECT 2": "one",
@@ -51,4 +65,20 @@ func TestLocalViews(t *testing.T) {
 
 	expectCommand(t, exitOK, "", "sql", "SELECT 1 AS m", "--out", "table://numbers")
 	expectCommand(t, exitUsage, `query:1:6: .*in view both: in view shop.duck: unknown column "n"`, "sql", `FROM "both"`)
+}
+
+func TestQueryOverwritesOnePartition(t *testing.T) {
+	t.Setenv(clientconfig.EnvConfig, filepath.Join(t.TempDir(), "none.json"))
+	t.Chdir(t.TempDir())
+	write := func(status int, want, query string, flags ...string) {
+		t.Helper()
+		expectCommand(t, status, want, append([]string{"sql", query, "--out", "table://t", "--out-key", "mode=overwrite", "--out-key", "time=at"}, flags...)...)
+	}
+	const daily = "--partitioned=by=day,since=2026-03-01"
+	for _, load := range [][2]string{{"2026-03-01", "1"}, {"2026-03-02", "2"}, {"2026-03-01", "3"}} {
+		write(exitOK, "", "SELECT ${start} AS at, ${n} AS n", daily, "--param", "partition="+load[0], "--param", "n="+load[1])
+	}
+	write(exitUsage, "needs a partition", "SELECT ${start} AS at, 4 AS n", daily)
+	write(exitUsage, "--partitioned", "SELECT ${start} AS at, 4 AS n", daily+",lookback=1")
+	expectCommand(t, exitOK, "^n 3 2$", "sql", "SELECT n FROM t", "--format", "csv")
 }

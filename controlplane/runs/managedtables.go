@@ -3,6 +3,7 @@ package runs
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -92,7 +93,7 @@ func warnOfPartitionedSources(r barn.Reader, spec *model.Spec, p *plan.Plan, isS
 // checkOtherHerds refuses a plan that reads the tables of a herd in which its submitter could not run it.
 func (m *Manager) checkOtherHerds(r barn.Reader, herd string, p *plan.Plan, opts submitOptions) error {
 	const op = "submit run"
-	for _, source := range p.ManagedTables(plan.KindSource) {
+	for _, source := range append(p.ManagedTables(plan.KindSource), slices.Sorted(maps.Keys(p.Definitions))...) {
 		n, masks := metastore.NameIn(herd, source), m.cfg.Directory.Masks
 		switch {
 		case n.Table == source:

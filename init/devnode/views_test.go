@@ -21,7 +21,8 @@ func TestViewsAndNewColumns(t *testing.T) {
 			sqlStep("SELECT ${local_start}::DATE AS day, "+columns+" FROM raw"), `@sink("table://days", mode=overwrite, time=day)`)
 		m.expect(want+".*status 0", "run", file, "--wait", "--param", "partition="+day)
 	}
-	load("", "2026-03-02", "id, mail")
+	load(`^(run \w+: \w+ )+run \w+ \(days\) in herd dev: succeeded, \w+ (not enforced: \d+ guarantees? )?OUTPUT URI ROWS SIZE PARTS \S+ table://days 2 \S+ 1 `+
+		`\S+ file://bad.jsonl 0 0 \d for details: runink ps \w+ exit`, "2026-03-02", "id, mail")
 	load("", "2026-03-03", "id, upper(mail) AS shout, mail")
 	load(`no column "shout", so it is null`, "2026-03-04", "id, mail")
 
@@ -42,7 +43,7 @@ func TestViewsAndNewColumns(t *testing.T) {
 	m.eventually("the copy", func() bool { return strings.Contains(m.runCLI("table", "list"), "copy") })
 	m.expect(`shout string \w+ exit`, "table", "get", "copy")
 	m.write("loud.sql", "SELECT 0.0 AS part, shout FROM days")
-	m.runCLI("table", "put", "loud", "--view", view, "--herd", "dev")
+	m.expect("^note: deployed pipelines that read loud stop", "table", "put", "loud", "--view", view, "--herd", "dev")
 	load("", "2026-03-02", "id, mail, mail AS shout")
 	m.eventually("the rejection of the reader", func() bool { return strings.Contains(m.runCLI("schedule", "list"), "definition of loud") })
 	m.interrupt()
@@ -62,5 +63,48 @@ func TestPublicationStartsTheReadersOfAnExternalTable(t *testing.T) {
 	}
 	m.eventually("the totals", func() bool { return strings.Contains(m.runCLI("table", "list"), "totals") })
 	m.expect(`^run \w+ day,amount 2026-03-05,7 exit status 0`, "sql", "--herd", "dev", "--format", "csv", "SELECT sold::DATE AS day, amount FROM totals")
+	m.interrupt()
+}
+
+//test:covers pipeline/compile/views.go pipeline/compile/externaltables.go cmd/runink/project_fallback.go cmd/runink/table_readers.go
+//test:covers controlplane/services/catalog controlplane/runs/managedtables.go
+func TestProjectReadsViewsAndExternalTables(t *testing.T) {
+	m := newTeam(t, `CREATE TABLE people (id int, mail text, city text); INSERT INTO people VALUES (1, 'ann@example.org', 'Oslo');
+		CREATE VIEW renamed AS SELECT id, mail AS contact, city FROM people`)
+	for _, table := range []string{"people", "renamed"} {
+		m.runCLI("table", "put", "raw."+table, "--uri", m.database, "--key", "table="+table, "--secret", "db", "--herd", "dev")
+	}
+	m.runCLI("herd", "put", "lab")
+	m.runCLI("secret", "put", "--herd", "lab", "--file", filepath.Join(m.dir, "secret"), "db")
+	m.runCLI("herd", "egress", "allow", "lab", strings.Split(m.database, "/")[2])
+	t.Setenv("RUNINK_SECRET_DB", "") // Readers need no credentials.
+	m.runCLI("catalog", "set", "dev/table://raw.people", "--column", "mail", "--tag", "pii")
+	m.expect(`mail string personal .* in the catalog: dev/postgres://`, "table", "get", "raw.people")
+
+	putView := func(want, name, query string) {
+		t.Helper()
+		m.expect(want+".*status 0", "table", "put", name, "--view", m.write("view.sql", query), "--herd", "dev")
+	}
+	pipeline := func(name string, blocks ...string) {
+		m.write("p/"+name+".dsl", "@language(\"0.5\")\nScenario: P\n\n"+strings.Join(blocks, "\n\n")+"\n\n@sink(\"table://"+name+"\", on_error=fail)\n")
+	}
+	project := filepath.Dir(m.write("p/runink.yaml", "name: p\ntargets:\n  dev: {herd: dev}\n  lab: {herd: lab, fallback: dev}\n"))
+	const renamed = `@source("table://raw.renamed", on_error=fail)`
+	pipeline("contacts", renamed)
+	m.expect("^p.contacts: 1 row to contacts exit status 0", "run", project, "--target", "dev")
+	m.expect("status 0", "apply", project, "--target", "dev")
+	putView("", "everything", "FROM contacts")
+	putView("", "cities", "SELECT city FROM everything")
+	pipeline("places", `@source("table://cities", on_error=fail)`)
+	m.expect("reads table cities from herd dev.*p.places: 1 row to places exit status 0", "run", project, "--target", "lab")
+	for _, herd := range []string{"dev", "lab"} {
+		m.expect(`contact string \w.* city string - exit`, "table", "get", "contacts", "--herd", herd)
+	}
+	m.expect(`^run \w+ city Oslo exit status 0`, "sql", "--herd", "lab", "--format", "csv", "FROM dev.public.cities")
+
+	pipeline("contacts", renamed, `@step("select", fields=[id, contact], on_error=fail)`)
+	m.expect("breaks view cities: cities.city breaks view everything: everything.city ", "plan", project, "--target", "dev")
+	putView("^warning: this breaks view cities: cities.city note", "everything", "SELECT id FROM contacts")
+	m.expect("^warning: this breaks view everything: everything.id exit status 0", "table", "drop", "contacts", "--herd", "dev")
 	m.interrupt()
 }

@@ -104,7 +104,10 @@ func (p *Plan) ManagedTables(kind BlockKind) (names []string) {
 // validateManagedTables checks the names of tables, which become keys and paths.
 func (p *Plan) validateManagedTables() error {
 	var written []string
-	names := slices.Sorted(maps.Keys(p.Definitions))
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(p.Definitions)) {
+		names = append(names, withoutHerd(name))
+	}
 	if p.Schedule != nil {
 		names = append(names, p.Schedule.On...)
 	}
@@ -127,8 +130,8 @@ func (p *Plan) validateManagedTables() error {
 		case b.Kind == KindSink:
 			written = append(written, name)
 		}
-		if canonical, err := ParseSourceTable(name); err == nil && canonical == name && b.Kind == KindSource {
-			_, name = SplitHerd(name, "")
+		if b.Kind == KindSource {
+			name = withoutHerd(name)
 		}
 		names = append(names, name)
 	}
@@ -141,4 +144,12 @@ func (p *Plan) validateManagedTables() error {
 		return errors.New("tables require plan version 5")
 	}
 	return nil
+}
+
+// withoutHerd leaves a name unchanged unless it is a result of ParseSourceTable.
+func withoutHerd(name string) string {
+	if canonical, err := ParseSourceTable(name); err == nil && canonical == name {
+		_, name = SplitHerd(name, "")
+	}
+	return name
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -62,7 +63,8 @@ func (p *Plan) ParamsOfSchedule() (names []string) {
 	return names
 }
 
-// TimeRange is a range of the values of a column. From and To are names of parameters.
+// TimeRange is a range of the values of a column. From and To are names of parameters or, for the source of a managed table,
+// times in the format of RFC 3339.
 type TimeRange struct {
 	Column     string `json:"column"`
 	From       string `json:"from"`
@@ -81,10 +83,16 @@ func PartitionRange(column *Field) *TimeRange {
 // IsLocal reports whether a result of PartitionRange compares local times.
 func (r *TimeRange) IsLocal() bool { return r.From == ParamLocalStart }
 
+// IsConstant reports whether the bounds are times.
+func (r *TimeRange) IsConstant() bool {
+	_, _, err := r.Bounds(nil)
+	return err == nil
+}
+
 // Bounds returns the first time in the range, and the first after it.
 func (r *TimeRange) Bounds(params map[string]string) (from, to time.Time, err error) {
-	from, fromErr := time.Parse(time.RFC3339, params[r.From])
-	to, toErr := time.Parse(time.RFC3339, params[r.To])
+	from, fromErr := time.Parse(time.RFC3339, cmp.Or(params[r.From], r.From))
+	to, toErr := time.Parse(time.RFC3339, cmp.Or(params[r.To], r.To))
 	if r.IncludesTo {
 		to = to.Add(time.Microsecond)
 	}
@@ -264,7 +272,7 @@ func (p *Plan) validatePartitioning() error {
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
 		switch r := b.Range; {
-		case r == nil:
+		case r == nil, r.IsConstant() && b.Kind == KindSource && b.ManagedTable() != "" && p.Partitioned == nil:
 		case p.Partitioned == nil || !isTime(r.From) || !isTime(r.To):
 			return fmt.Errorf("block %q: a range must consist of the bounds of the pipeline's partition", b.Name)
 		case b.Appends:

@@ -34,6 +34,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/cdc"
@@ -76,6 +77,7 @@ type Result struct {
 	decimals          []sourceColumn
 	dependsOnScale    bool // see numeric.DependsOnScale
 	joinsEqualTimes   bool
+	inspected         table.Inspection // of the last scenario
 	// unavailable is true if an error may be temporary, so that it says nothing about the types that were tried.
 	unavailable bool
 }
@@ -247,7 +249,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		r.decimals, r.unavailable = slices.Concat(r.decimals, s.proposedDecimals, s.findNumericText()), r.unavailable || s.unavailable
 		r.dependsOnScale = r.dependsOnScale || s.dependsOnScale || slices.ContainsFunc(s.Blocks, numeric.CastsToText)
 		r.joinsEqualTimes = r.joinsEqualTimes || slices.ContainsFunc(s.Blocks, joinsEqualTimes)
-		scenarios = append(scenarios, s)
+		scenarios, r.inspected = append(scenarios, s), s.inspected
 		maps.Copy(r.proposedWidenings, s.proposedWidenings)
 	}
 	for _, s := range scenarios {

@@ -29,17 +29,10 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		uriError("rejected rows can only be written to files").WithHint("use a file:// URI that ends in .jsonl")
 		return
 	}
-	_, err := connect.Find(scheme)
-	schemes := append([]string{"file", "table", "https"}, connect.Schemes...)
-	switch {
-	case err != nil && slices.Contains(schemes, scheme):
-		uriError("the connector for %s:// is not installed on this machine", scheme).WithHint("%s", errs.HintOf(err))
-		return
-	case err != nil:
-		uriError("unknown scheme %q", scheme).WithHint("%s", cmp.Or(lang.DidYouMean(scheme, schemes), errs.HintOf(err)))
+	hasSecretOption := moveSecretOption(b)
+	if s.inspectionOf(b) == nil && !findConnector(scheme, uriError) {
 		return
 	}
-	hasSecretOption := moveSecretOption(b)
 	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: v.Text, Dir: s.dir, Options: map[string]string{}}
 	e.Follow = b.IsStreaming() || e.Sink && s.Stream != nil
 	for _, key := range streamingSinkKeys {
@@ -70,11 +63,15 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 	if a := b.AST.Head.Arg("member"); a != nil && !readsZip(b) {
 		e.Options[a.Key] = a.Value.Text
 	}
-	facts, err := s.connectors.Facts(s.ctx, e)
+	if !e.Sink {
+		e.Params = connect.ParamsIn(e.Options, s.Params.List, nil)
+	}
+	facts, err := s.factsOf(b, e)
 	if err != nil {
 		s.reportConnectorError(b, err, uriError)
 		return
 	}
+	s.NeedsV5 = s.NeedsV5 || facts.BindsParams
 	if e.Sink && len(e.Options) > 0 {
 		s.sinkChecks = append(s.sinkChecks, func() { s.checkSinkColumns(b, e, uriError) })
 	}
@@ -114,6 +111,18 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 	if e.Sink && s.Language.KeepsDeclaredTypes {
 		s.sinkChecks = append(s.sinkChecks, func() { s.adaptSinkColumns(b) })
 	}
+}
+
+func findConnector(scheme string, uriError func(string, ...any) *lang.Diagnostic) (isInstalled bool) {
+	_, err := connect.Find(scheme)
+	schemes := append([]string{"file", "table", "https"}, connect.Schemes...)
+	switch {
+	case err != nil && slices.Contains(schemes, scheme):
+		uriError("the connector for %s:// is not installed on this machine", scheme).WithHint("%s", errs.HintOf(err))
+	case err != nil:
+		uriError("unknown scheme %q", scheme).WithHint("%s", cmp.Or(lang.DidYouMean(scheme, schemes), errs.HintOf(err)))
+	}
+	return err == nil
 }
 
 // checkSinkColumns lets a connector compare a sink's options with the columns that the sink finally receives.
@@ -181,6 +190,7 @@ func (s *scenario) sampleSource(b *graph.Block) (connect.Sample, error) {
 // sourceEndpoint returns the endpoint with which the compiler inspects a source.
 func (s *scenario) sourceEndpoint(b *graph.Block) connector.Endpoint {
 	e := connector.Endpoint{Block: b.Name, URI: b.URI, Options: b.Connector.Options, Follow: b.IsStreaming()}
+	e.Params = connect.ParamsIn(e.Options, s.Params.List, nil)
 	if path := b.Auth(); path != "" {
 		e.Auth = os.Getenv(plan.SecretVariable(path)) // a local run reads the same variable
 		if s.query != nil {

@@ -24,7 +24,7 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 	if err != nil {
 		return s.schemaFromSample(b, t, err, "", fail)
 	}
-	lists := map[string]string{}
+	lists, undeclared := map[string]string{}, len(t.Fields)
 	b.DeclaredShapes = map[string]string{}
 	for _, column := range sample.Types {
 		i := plan.FieldIndex(t.Fields, column.Name)
@@ -44,6 +44,7 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 		case s.Language.KeepsDeclaredTypes:
 			f.Nullable = f.Nullable || column.Nullable
 			t.Declare(s.declaredField(f, declared))
+			undeclared--
 			b.GuessedColumns = slices.DeleteFunc(b.GuessedColumns, func(name string) bool { return name == f.Name })
 			s.NeedsV5 = true
 			if !needsNativeType(declared) {
@@ -67,6 +68,9 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 				s.warnOfGuess(b, f, declared)
 			}
 		}
+	}
+	if undeclared == 0 {
+		t.Notes = slices.DeleteFunc(t.Notes, func(n format.Note) bool { return n.Text == infer.NoRowsWarning })
 	}
 	sc := s.schemaFromSample(b, t, nil, "", fail)
 	if sc == nil {

@@ -13,33 +13,32 @@ import (
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// Define checks a view or an external table that is to be among the tables of dir, sets its Reads, and returns its columns. file
+// Define checks a view or an external table that is to be among the tables of dir, sets its Reads or Inspection, and returns its columns. file
 // names the query in messages. The other results count only if the Result has no errors.
 func Define(ctx context.Context, dir, name, file string, d *table.Definition) (schema table.Schema, _ *Result, _ error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return schema, nil, err
 	}
-	q := &Query{Language: lang.NewestVersion(), Table: func(string) string { return "" }, Sink: "-", SinkFormat: parquet.Def.Name}
-	if d.Postgres {
-		q.Dialect = lang.DialectPostgres
-	}
 	if d.Kind() == table.KindView { // Only a query by itself has errors with their own positions.
-		q.File, q.Text = file, d.Query
+		q := definingQuery(file, d.Query)
+		if d.Postgres {
+			q.Dialect = lang.DialectPostgres
+		}
 		if r, err := q.Compile(ctx, dir); err != nil || r.Diags.HasErrors() {
 			return schema, r, err
 		}
 	}
 	existing := newTableCache(ctx, dir).catalog
-	ctx = WithTableCatalog(ctx, func(TableCatalog) TableCatalog { return withDefinition{existing, name, d} })
-	q.File, q.Text = name, `FROM "`+strings.ReplaceAll(name, ".", `"."`)+`"`
-	r, err := q.Compile(ctx, dir)
+	r, err := readTable(ctx, dir, name, ChangedTables{existing, map[string]*table.Info{name: {Definition: d}}})
 	if err != nil || r.Diags.HasErrors() {
 		return schema, r, err
 	}
 	p := r.Plans[0]
 	if d.Kind() == table.KindView {
 		d.Reads, err = namesIn(d.Query, p)
+	} else {
+		d.Inspection = &r.inspected
 	}
 	return table.SchemaOf(p, p.Find(QuerySink), nil), r, err
 }
@@ -60,16 +59,41 @@ func namesIn(query string, p *plan.Plan) (names []string, _ error) {
 	return slices.Compact(names), nil
 }
 
-// withDefinition is a catalog in which a name has a definition.
-type withDefinition struct {
-	TableCatalog
-	name       string
-	definition *table.Definition
+func definingQuery(file, text string) *Query {
+	return &Query{
+		File: file, Text: text, Language: lang.NewestVersion(), Table: func(string) string { return "" }, Sink: "-", SinkFormat: parquet.Def.Name, isDefinition: true,
+	}
 }
 
-func (c withDefinition) Find(ctx context.Context, herd, name string, version int) (table.Info, error) {
-	if name == c.name {
-		return table.Info{Definition: c.definition}, nil
+func readTable(ctx context.Context, dir, name string, catalog TableCatalog) (*Result, error) {
+	ctx = WithTableCatalog(ctx, func(TableCatalog) TableCatalog { return catalog })
+	return definingQuery(name, `FROM "`+strings.ReplaceAll(name, ".", `"."`)+`"`).Compile(ctx, dir)
+}
+
+// ViewColumns returns the columns that a view has with the tables of a catalog, or none if it does not compile.
+func ViewColumns(ctx context.Context, name string, catalog TableCatalog) ([]plan.TableColumn, error) {
+	r, err := readTable(ctx, "/", name, catalog) // A view reads no files.
+	if err != nil || r.Diags.HasErrors() {
+		return nil, err
 	}
-	return c.TableCatalog.Find(ctx, herd, name, version)
+	p := r.Plans[0]
+	return table.SchemaOf(p, p.Find(QuerySink), nil).Columns(), nil
+}
+
+// ChangedTables is a catalog as it will be after some changes.
+type ChangedTables struct {
+	TableCatalog
+	Changes map[string]*table.Info // nil for a table that is dropped
+}
+
+// Find implements TableCatalog.
+func (c ChangedTables) Find(ctx context.Context, herd, name string, version int) (table.Info, error) {
+	info, isChanged := c.Changes[name]
+	switch {
+	case !isChanged:
+		return c.TableCatalog.Find(ctx, herd, name, version)
+	case info == nil:
+		return table.Info{}, table.NotFound(name, "the herd")
+	}
+	return *info, nil
 }

@@ -45,9 +45,12 @@ func argsFingerprint(b *graph.Block) string {
 	return strings.Join(args, " ")
 }
 
-// previousInference returns the format and columns that a source had in the last run. It returns the zero value if
-// the source must be sampled.
+// previousInference returns the format and columns that a source had in the last run, or when its external table was defined. It
+// returns the zero value if the source must be sampled.
 func (s *scenario) previousInference(b *graph.Block) plan.InferredSource {
+	if known := s.inspectionOf(b); known != nil {
+		return known.Source
+	}
 	if inferred := s.previousSource(b); inferred.Arguments == argsFingerprint(b) {
 		return inferred
 	}
@@ -90,13 +93,16 @@ func (s *scenario) inferOrReuseSchema(b *graph.Block) *graph.Schema {
 		sc.Name, sc.Contract, sc.Fields = b.Name, true, slices.Clone(previous.Fields)
 		b.ReadOptions, b.NumericTextColumns, sc = previous.ReadOptions, previous.NumericTextColumns, s.registerSchema(sc)
 		b.SampledShapes, b.NestedColumns = previous.SampledShapes, previous.NestedColumns
-		if s.Language.KeepsDeclaredTypes && b.Connector != nil && !b.Flow.Polled { // as in schemaFromConnector
+		if known := s.inspectionOf(b); known != nil {
+			b.EstimatedRows = known.Rows
+		} else if s.Language.KeepsDeclaredTypes && b.Connector != nil && !b.Flow.Polled { // as in schemaFromConnector
 			s.NeedsV5 = s.NeedsV5 || slices.ContainsFunc(sc.Fields, isReadSinceVersion5)
 		}
 	} else if sc = s.inferSchema(b); sc == nil {
 		return nil
 	}
 	s.widenNumbers(b, sc)
+	s.noteInspection(b, sc)
 	s.recordInference(b, func(f *plan.InferredSource) {
 		f.Fields, f.ReadOptions, f.NumericTextColumns = slices.Clone(sc.Fields), b.ReadOptions, b.NumericTextColumns
 		if b.Feed.Keyed || slices.ContainsFunc(s.Blocks, isSQLStep) { // Other plans keep their version.

@@ -122,7 +122,7 @@ func setSampledShape(b *graph.Block, column, shape string) {
 // default, as in other SQL engines.
 func withQueryPartitions(b *graph.Block) plan.ReadOptions {
 	options := b.FileOptions()
-	options.Partitions = options.Partitions || b.Query != nil && b.AST.Head.Arg("hive_partitioning") == nil
+	options.Partitions = options.Partitions || (b.Query != nil || b.Defined != "") && b.AST.Head.Arg("hive_partitioning") == nil
 	return options
 }
 
@@ -173,6 +173,9 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 	t.SampledAll = t.SampledAll && !b.IsStreaming() // A followed source receives more rows after it was sampled.
 	if (s.nulls == plan.NullsSQL || s.hasQuery) && !s.sampledNulls && t.AllowNulls() {
 		s.unsampledNulls = true
+	}
+	if s.query != nil && s.query.isDefinition {
+		t.AllowLaterNulls(true)
 	}
 	if s.hasQuery && s.query == nil && !s.sampledNulls && t.AllowLaterNulls(b.IsStreaming()) {
 		s.unsampledNulls = true

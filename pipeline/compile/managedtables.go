@@ -114,10 +114,10 @@ func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint str
 	}
 	if d := info.Definition; d != nil {
 		s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "%s %s has no stored versions that a source could read", d.Kind(), b.ManagedTable()).
-			WithHint("read it by name in a SQL step: FROM %s", b.ManagedTable())
+			WithHint("read it without version=")
 		return nil
 	}
-	b.TableColumns = info.Schema.Columns()
+	b.TableColumns, b.PartitionColumn = info.Schema.Columns(), info.PartitionColumn
 	t, err := readEmptyFile(info.Schema)
 	if err == nil {
 		t.Sampled = int(info.Rows)

@@ -3,12 +3,14 @@ package compile
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 )
@@ -176,6 +178,9 @@ func (s *scenario) setOverwrittenRange(b *graph.Block, name lang.Value) {
 func (s *scenario) findReadRanges(p *plan.Plan) {
 	for i := range p.Blocks {
 		source := &p.Blocks[i]
+		if b := s.ByName[source.Name]; b != nil && b.PartitionColumn != "" && len(p.Params) == 0 && source.MaxRejected == "" {
+			source.Range = constantRange(b.PartitionColumn, files.TimeFilter(p, nil, source, b.PartitionColumn))
+		}
 		if source.Kind != plan.KindSource || source.ManagedTable() == "" && !s.ByName[source.Name].TakesTimeRanges || p.Partitioned == nil {
 			continue
 		}
@@ -188,6 +193,19 @@ func (s *scenario) findReadRanges(p *plan.Plan) {
 			source.Range = rangeIn(n)
 		}
 	}
+}
+
+// constantRange returns the smallest range, in whole seconds, outside of which no row is needed, or nil if any may be.
+func constantRange(column string, mayNeed func(from, to time.Time) bool) *plan.TimeRange {
+	first, end := time.Date(1, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
+	at := func(second int) time.Time { return time.Unix(first.Unix()+int64(second), 0).UTC() }
+	seconds := int(end.Unix() - first.Unix())
+	from := sort.Search(seconds, func(i int) bool { return mayNeed(first, at(i+1)) })
+	to := sort.Search(seconds, func(i int) bool { return i >= from && !mayNeed(at(i), end) })
+	if from == 0 && to == seconds {
+		return nil
+	}
+	return &plan.TimeRange{Column: column, From: at(from).Format(time.RFC3339), To: at(to).Format(time.RFC3339)}
 }
 
 // onlyFilterOf returns the filter that receives all rows of a source, or nil if anything else can observe them.

@@ -24,6 +24,8 @@ type Query struct {
 	File, Text string       // File names the text in messages
 	Language   lang.Version // the zero value states no version
 	Dialect    string       // the value of @dialect, or ""
+	// Partitioned holds the keys of @partitioned, or none.
+	Partitioned map[string]string
 	// Table returns the URI of a table that the query names, or "" if there is none.
 	Table            func(name string) string
 	TableNames       []string
@@ -47,7 +49,9 @@ type Query struct {
 	Run func(ctx context.Context, q *Query, limit int) ([]string, error)
 
 	pivots    *pivotValues // shared with the queries that are passed to Run
-	readsView bool         // is set by a compilation in a language that has no views
+	readsView bool         // is set by a compilation in a language that has no views and external tables
+	// isDefinition is true if the columns must also fit the rows that the sources get later.
+	isDefinition bool
 }
 
 // The names of a Query's generated file and blocks.
@@ -106,6 +110,13 @@ func (q *Query) settings() []byte {
 	src := []byte(q.Language.Annotation() + "@nulls(sql)\n")
 	if q.Dialect != "" {
 		src = fmt.Appendf(src, "@dialect(%s)\n", q.Dialect)
+	}
+	var keys []string
+	for _, key := range slices.Sorted(maps.Keys(q.Partitioned)) {
+		keys = append(keys, key+"="+lang.Quote(q.Partitioned[key]))
+	}
+	if keys != nil {
+		src = fmt.Appendf(src, "@partitioned(%s)\n", strings.Join(keys, ", "))
 	}
 	return src
 }

@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
@@ -73,7 +74,10 @@ type scenario struct {
 	examples                  []local.Example
 	queryFiles                map[string][]byte // the files of SQL steps, by name
 	definitions               map[string]string // as in plan.Plan
-	stepFiles                 map[string][]byte // the digests of the files of external steps, by name
+	// inspections stand in for the systems of external tables, by argsFingerprint. inspected describes the last source that was sampled.
+	inspections map[string]*table.Inspection
+	inspected   table.Inspection
+	stepFiles   map[string][]byte // the digests of the files of external steps, by name
 }
 
 func newScenario(ctx context.Context, r *Result, sc *lang.Scenario, loader *gotypes.Loader) *scenario {
@@ -221,7 +225,8 @@ func (s *scenario) parseParam(a *lang.Annotation, name lang.Value) {
 func (s *scenario) collectBlocks() {
 	for i, ab := range s.ast.Blocks {
 		b := &graph.Block{AST: ab, Index: i}
-		b.Kind = plan.BlockKind(ab.Head.Name)
+		s.applyDefinition(b)
+		b.Kind = plan.BlockKind(b.AST.Head.Name)
 		if b.IsLLM() {
 			b.Kind = plan.KindStep
 		}

@@ -18,7 +18,9 @@ import (
 // default input for the blocks below.
 func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *int) *graph.Stream {
 	if isSQLStep(b) {
-		s.expandQuery(b)
+		if s.expandQuery(b); b.Defined != "" {
+			return afterSource(b, current, sources)
+		}
 		return b.Output
 	}
 	if def := builtinDef(b.AST.Head); def != nil && def.IsQuery {
@@ -36,14 +38,7 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 	switch b.Kind {
 	case plan.KindSource:
 		s.resolveSource(b)
-		*sources++
-		if *sources == 1 && current == nil {
-			return b.Output
-		}
-		if current != nil && current.Block.Kind == plan.KindSource {
-			return nil // with several sources, there is no current stream
-		}
-		return current
+		return afterSource(b, current, sources)
 	case plan.KindStep:
 		b.Inputs = s.resolveInputs(b, current, *sources)
 		s.deriveKeys(b)
@@ -73,6 +68,18 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 		for _, st := range b.Inputs {
 			st.Readers = append(st.Readers, b)
 		}
+	}
+	return current
+}
+
+// afterSource returns the current stream below a block that was written as a @source.
+func afterSource(b *graph.Block, current *graph.Stream, sources *int) *graph.Stream {
+	*sources++
+	if *sources == 1 && current == nil {
+		return b.Output
+	}
+	if current != nil && (current.Block.Kind == plan.KindSource || current.Block.Defined != "") {
+		return nil // with several sources, there is no current stream
 	}
 	return current
 }

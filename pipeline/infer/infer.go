@@ -226,7 +226,7 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 		t.note(fmt.Sprintf("a run would reject %d of the rows; first error: %v", t.rejected, t.firstRejectErr))
 	}
 	if t.Sampled == 0 && len(cols.list) > 0 {
-		t.warn("column types are unknown because the file has no rows; declare them in a contract")
+		t.warn(NoRowsWarning)
 	}
 	if t.revisedHeader && !opts.NoHeader && opts.HeaderHeight() == 0 {
 		t.noteChangedDefault("", "more than one row could be the header; set header_row= on @source to choose another")

@@ -54,3 +54,6 @@ func (t *Table) FallbackColumns() (names []string) {
 	}
 	return names
 }
+
+// NoRowsWarning is the text of the note for a sample that has only a header.
+const NoRowsWarning = "column types are unknown because the file has no rows; declare them in a contract"

@@ -43,6 +43,8 @@ type Usage struct {
 	TextChecks []TextCheck `json:"text_checks,omitempty"`
 	// Origins is derived from Relational.Relations. Only the catalog uses it.
 	Origins []Origin `json:"origins,omitempty"`
+	// IsTraced is true if Origins comes from the definition of an external table, so that the server need not be asked.
+	IsTraced bool `json:"traced,omitempty"`
 }
 
 // TextCheck says that a block compares a column by its bytes, which is wrong if the column's Native has a given prefix.

@@ -172,6 +172,7 @@ type TableDefinition struct {
 	Uri           string                 `protobuf:"bytes,4,opt,name=uri,proto3" json:"uri,omitempty"`                                                                                   // where the data of an external table is
 	Options       map[string]string      `protobuf:"bytes,5,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // keys of @source, and secret
 	Dataset       string                 `protobuf:"bytes,6,opt,name=dataset,proto3" json:"dataset,omitempty"`                                                                           // the URI in the catalog, whose writes start the table's readers
+	Inspection    []byte                 `protobuf:"bytes,7,opt,name=inspection,proto3" json:"inspection,omitempty"`                                                                     // the columns and hosts of an external table, in the compiler's JSON form
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +247,13 @@ func (x *TableDefinition) GetDataset() string {
 		return x.Dataset
 	}
 	return ""
+}
+
+func (x *TableDefinition) GetInspection() []byte {
+	if x != nil {
+		return x.Inspection
+	}
+	return nil
 }
 
 type PutTableRequest struct {
@@ -1080,14 +1088,17 @@ const file_runink_v1_tables_proto_rawDesc = "" +
 	"\x10partition_column\x18\f \x01(\tR\x0fpartitionColumn\x12:\n" +
 	"\n" +
 	"definition\x18\r \x01(\v2\x1a.runink.v1.TableDefinitionR\n" +
-	"definition\"\xb8\x02\n" +
+	"definition\"\xe3\x02\n" +
 	"\x0fTableDefinition\x12\x1f\n" +
 	"\x05query\x18\x01 \x01(\tB\t\xbaH\x06r\x04(\x80\x80\x10R\x05query\x12\x1a\n" +
 	"\bpostgres\x18\x02 \x01(\bR\bpostgres\x12\x1f\n" +
 	"\x05reads\x18\x03 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\xd0\x0fR\x05reads\x12\x1a\n" +
 	"\x03uri\x18\x04 \x01(\tB\b\xbaH\x05r\x03(\x80\x10R\x03uri\x12K\n" +
 	"\aoptions\x18\x05 \x03(\v2'.runink.v1.TableDefinition.OptionsEntryB\b\xbaH\x05\x9a\x01\x02\x10@R\aoptions\x12\"\n" +
-	"\adataset\x18\x06 \x01(\tB\b\xbaH\x05r\x03(\x80\x10R\adataset\x1a:\n" +
+	"\adataset\x18\x06 \x01(\tB\b\xbaH\x05r\x03(\x80\x10R\adataset\x12)\n" +
+	"\n" +
+	"inspection\x18\a \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80@R\n" +
+	"inspection\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x01\n" +

@@ -33,6 +33,7 @@ type sqlFlags struct {
 	file, dir, out, format, herd, language string
 	dialect                                string
 	tables, params, secrets, outKeys       []string
+	partitioned                            []string
 	rows                                   int
 	dsl, isWorker                          bool
 }
@@ -79,6 +80,7 @@ pipeline with --dsl.`,
 	fl.StringArrayVar(&f.secrets, "secret", nil, "secret value for use on this machine, as PATH=@FILE (repeatable)")
 	fl.StringVar(&f.out, "out", "", "write the result to this file or URI, in any sink format")
 	fl.StringArrayVar(&f.outKeys, "out-key", nil, "a key of the sink, as KEY=VALUE, such as table=totals or secret=shop/writer (repeatable)")
+	fl.StringSliceVar(&f.partitioned, "partitioned", nil, "the keys of @partitioned, such as by=day,since=2026-03-01; --param partition=NAME then chooses the partition")
 	fl.StringVar(&f.format, "format", "", "the format of the result, such as csv or jsonl; without --out, it is written to standard output")
 	fl.IntVarP(&f.rows, "rows", "n", 100, "the maximum number of rows in the printed table")
 	if cluster != nil {
@@ -167,23 +169,33 @@ func newSQLSession(c *cobra.Command, f sqlFlags, cluster Cluster) (*sqlSession, 
 		}
 		s.base.Dialect = f.dialect
 	}
-	var dirErr, tablesErr, keysErr, secretsErr error
+	var dirErr, tablesErr, keysErr, secretsErr, partitionedErr error
 	s.workDir, dirErr = os.Getwd()
 	s.tables, tablesErr = clibase.ParsePairs("--table", f.tables)
 	s.base.SinkKeys, keysErr = clibase.ParsePairs("--out-key", f.outKeys)
 	s.base.Secrets, secretsErr = clibase.SecretFlags(f.secrets)
+	s.base.Partitioned, partitionedErr = clibase.ParsePairs("--partitioned", f.partitioned)
+	for key := range s.base.Partitioned {
+		if err := clibase.OneOf("--partitioned", key, "by", "since", "zone"); err != nil {
+			return nil, err
+		}
+	}
 	for key := range s.base.SinkKeys {
 		if !graph.IsIdent(key) {
 			return nil, clibase.BadUsage(c, "--out-key: invalid key %q", key)
 		}
 	}
-	return s, cmp.Or(errs.Wrap(opSQL, dirErr), tablesErr, keysErr, secretsErr, s.parseParams())
+	return s, cmp.Or(errs.Wrap(opSQL, dirErr), tablesErr, keysErr, secretsErr, partitionedErr, s.parseParams())
 }
 
 func (s *sqlSession) parseParams() error {
 	pairs, err := clibase.ParsePairs("--param", s.flags.params)
 	if err != nil {
 		return err
+	}
+	partition, hasPartition := pairs[plan.ParamPartition]
+	if hasPartition = hasPartition && len(s.base.Partitioned) > 0; hasPartition { // @partitioned declares it.
+		delete(pairs, plan.ParamPartition)
 	}
 	for _, key := range slices.Sorted(maps.Keys(pairs)) {
 		name, typ, _ := strings.Cut(key, ":")
@@ -204,6 +216,9 @@ func (s *sqlSession) parseParams() error {
 		s.base.Params, s.params[name] = append(s.base.Params, p), p.Default
 	}
 	s.params, err = clibase.ResolveParams(&plan.Plan{Params: s.base.Params}, s.params)
+	if hasPartition && err == nil {
+		s.params[plan.ParamPartition] = partition
+	}
 	return err
 }
 

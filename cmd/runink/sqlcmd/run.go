@@ -216,6 +216,10 @@ func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.
 	maps.DeleteFunc(given, func(path string, _ []byte) bool { // Another statement may use the secret.
 		return !slices.ContainsFunc(p.AllSecrets(), func(x plan.Secret) bool { return x.Path == path })
 	})
+	params, err := clibase.ResolveParams(p, r.params)
+	if err != nil {
+		return err
+	}
 	secrets, err := clibase.ResolveSecrets(p, given, os.LookupEnv)
 	if err == nil && r.stdin != nil {
 		ctx, err = r.stdin.Rewind(ctx)
@@ -223,7 +227,7 @@ func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.
 	if err != nil {
 		return err
 	}
-	connectors := &connect.Connectors{Plan: p, Secrets: clibase.StringValues(secrets), Log: stderr, Prefetcher: prefetcher}
+	connectors := &connect.Connectors{Plan: p, Params: params, Secrets: clibase.StringValues(secrets), Log: stderr, Prefetcher: prefetcher}
 	program, options := stock.Program(), local.Options{
 		Log: slog.New(slog.NewTextHandler(stderr, nil)), Note: local.NoteTo(stderr), Stdout: c.OutOrStdout(), Connectors: connectors, ShownWarnings: r.compiled.SourceWarnings,
 	}
@@ -233,7 +237,7 @@ func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.
 		def.Columns = previewFormat{rows: r.maxRows}
 		program.Formats, options.Stdout, options.DirectStdout = append([]*format.Def{&def}, program.Formats...), &head, true
 	}
-	res, err := local.Run(ctx, p, r.workDir, r.params, program, options)
+	res, err := local.Run(ctx, p, r.workDir, params, program, options)
 	if cause, ok := errors.AsType[*errs.Error](context.Cause(ctx)); ok && err != nil {
 		err = cause
 	}

@@ -46,12 +46,13 @@ func Define(tx *barn.Tx, m barn.Meta, n Name, d *table.Definition, schema table.
 // Errors: Invalid.
 func CheckDefinitions(r barn.Reader, herd string, digests map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(digests)) {
-		t, _, err := Find(r, Name{herd, name})
+		n := NameIn(herd, name)
+		t, _, err := Find(r, n)
 		if err != nil {
 			return err
 		}
 		if t.Definition == nil || t.Definition.Digest() != digests[name] {
-			return errs.E(errs.Invalid, "submit run", "herd %s does not have the definition of %s that the pipeline was compiled with", herd, name).
+			return errs.E(errs.Invalid, "submit run", "herd %s does not have the definition of %s that the pipeline was compiled with", n.Herd, n.Table).
 				WithHint("rebuild the bundle, or add the schedule again")
 		}
 	}

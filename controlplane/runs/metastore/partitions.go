@@ -65,7 +65,8 @@ func (p *Partition) contentAt(version int) PartitionContent {
 	return PartitionContent{IsAbsent: true}
 }
 
-func (p *Partition) filesAt(version int) []File { return p.contentAt(version).Files }
+// FilesAt returns the files that a version of the table has in the partition.
+func (p *Partition) FilesAt(version int) []File { return p.contentAt(version).Files }
 
 // FindPartition returns a partition, if it has ever been written.
 func FindPartition(r barn.Reader, n Name, name string) (Partition, bool, error) {
@@ -157,7 +158,7 @@ func (t *Table) withoutEmpty(tx *barn.Tx, files []File) []File {
 
 // setPartition gives a partition its content in the next version.
 func (t *Table) setPartition(tx *barn.Tx, m barn.Meta, p *Partition, c PartitionContent) error {
-	t.Size, c.Version = t.Size.without(p.filesAt(t.Latest)).with(c.Files), t.Latest+1
+	t.Size, c.Version = t.Size.without(p.FilesAt(t.Latest)).with(c.Files), t.Latest+1
 	p.Commit, p.Contents = m.Index, append(p.Contents, c)
 	for _, f := range c.Files {
 		artifacts.Ref(tx, f.Digest, t.owner())
@@ -199,7 +200,7 @@ func IntervalOf(read model.TableRead, params map[string]string) (*Interval, erro
 // least one file, because it needs the columns.
 func (t *Table) partitionFiles(r barn.Reader, number int, within *Interval) (files []File, err error) {
 	add := func(p Partition) bool {
-		files = append(files, p.filesAt(number)...)
+		files = append(files, p.FilesAt(number)...)
 		return true
 	}
 	if err := t.eachPartition(r, within, add); err != nil || len(files) > 0 {
@@ -215,11 +216,18 @@ func (t *Table) partitionFiles(r barn.Reader, number int, within *Interval) (fil
 // maxZoneOffset covers the difference between a local time and the instant at which the clocks show it.
 const maxZoneOffset = 16 * time.Hour
 
-// eachPartition visits the partitions that may have rows in an interval, which may be nil. It looks them up, so its cost does not
-// depend on the number of the others.
+// maxLookupSpan covers the interval of any partitioned run. A query's can be open on one side.
+const maxLookupSpan = 62 * 24 * time.Hour
+
+// eachPartition visits the partitions that may have rows in an interval, which may be nil. It looks up those of a short interval,
+// so that the cost does not depend on the number of the others.
 func (t *Table) eachPartition(r barn.Reader, within *Interval, visit func(Partition) bool) error {
 	if within == nil || within.Column != t.Layout.Column {
 		return partitions.Each(r, t.key()+"/", visit)
+	}
+	visitOverlapping := func(p Partition) bool { return !p.From.Before(within.To) || !within.From.Before(p.To) || visit(p) }
+	if within.To.Sub(within.From) > maxLookupSpan {
+		return partitions.Each(r, t.key()+"/", visitOverlapping)
 	}
 	calendar, err := t.Layout.Calendar()
 	if err != nil {
@@ -227,7 +235,7 @@ func (t *Table) eachPartition(r barn.Reader, within *Interval, visit func(Partit
 	}
 	for period := calendar.At(within.From.Add(-maxZoneOffset)); period.Start.Before(within.To.Add(maxZoneOffset)); period = calendar.Next(period) {
 		p, _, err := FindPartition(r, t.Name, period.Name)
-		if err != nil || p.From.Before(within.To) && within.From.Before(p.To) && !visit(p) {
+		if err != nil || !visitOverlapping(p) {
 			return err
 		}
 	}
@@ -314,7 +322,7 @@ func (t *Table) replacePartitionFile(tx *barn.Tx, name, old string, with File) e
 		return err
 	}
 	for _, v := range all {
-		v.Size = new(v.Size.without(before.filesAt(v.Number)).with(p.filesAt(v.Number)))
+		v.Size = new(v.Size.without(before.FilesAt(v.Number)).with(p.FilesAt(v.Number)))
 		if err := versions.Put(tx, t.versionKey(v.Number), v); err != nil {
 			return err
 		}

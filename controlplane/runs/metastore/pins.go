@@ -53,14 +53,29 @@ func Resolve(r barn.Reader, run *model.Spec) (reads []model.TableRead, bytes int
 		if err := cmp.Or(err, schema.CheckReader(t.Table, read.Columns)); err != nil {
 			return nil, 0, errs.Wrap("source "+read.Block, err)
 		}
-		if t.Layout != nil && t.Size.Files > MaxPartitionFiles && (read.Range == nil || read.Range.Column != t.Layout.Column) {
-			return nil, 0, errs.E(errs.Invalid, "source "+read.Block, "table %s has %d files, but a run can read at most %d", t.Table, t.Size.Files, MaxPartitionFiles).
-				WithHint("read it in a pipeline with @partitioned, and limit %s to the partition", t.Layout.Column)
+		if err := t.checkFileCount(r, read); err != nil {
+			return nil, 0, errs.Wrap("source "+read.Block, err)
 		}
 		read.Columns = nil
 		reads, bytes = append(reads, read), bytes+t.Size.Bytes
 	}
 	return reads, bytes, nil
+}
+
+func (t *Table) checkFileCount(r barn.Reader, read model.TableRead) error {
+	count, isLimited := t.Size.Files, t.Layout != nil && read.Range != nil && read.Range.Column == t.Layout.Column
+	if t.Layout == nil || count <= MaxPartitionFiles || isLimited && !read.Range.IsConstant() {
+		return nil
+	}
+	if isLimited {
+		within, intervalErr := IntervalOf(read, nil)
+		files, err := t.Files(r, read.Version, within)
+		if count = len(files); intervalErr != nil || err != nil || count <= MaxPartitionFiles {
+			return cmp.Or(intervalErr, err)
+		}
+	}
+	return errs.E(errs.Invalid, "", "table %s has %d files, but a run can read at most %d", t.Table, count, MaxPartitionFiles).
+		WithHint("limit %s by constants, or to the partition of a pipeline with @partitioned", t.Layout.Column)
 }
 
 // Pin sets the versions in run.TableReads, and keeps them until the run has finished. The caller must store run.

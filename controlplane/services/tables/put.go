@@ -35,13 +35,16 @@ func (s *server) Put(ctx context.Context, req *v1.PutTableRequest) (*v1.ManagedT
 	if err := p.Definition.Check(); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
+	if text := d.GetInspection(); len(text) > 0 && json.Unmarshal(text, &p.Definition.Inspection) != nil {
+		return nil, errs.E(errs.Invalid, op, "the inspection is invalid").WithField("definition").WithHint("use `runink table put`")
+	}
 	if name.Table == plan.AnnotationsTable {
 		return nil, errs.E(errs.Invalid, op, "the cluster provides this table").WithField("name").WithHint("choose another name")
 	}
 	if err := json.Unmarshal(req.GetSchema(), &p.Schema); err != nil || len(p.Schema.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the schema is invalid, or has no columns").WithField("schema").WithHint("use `runink table put`")
 	}
-	// The compiler of each reader connects to the URI, with the credentials of that reader.
+	// The compiler of a reader with keys of its own connects to the URI, with the credentials of that reader.
 	if caller := service.CallerOf(ctx); d.GetUri() != "" && s.h.Policy.Permits(v1.TableService_Drop_FullMethodName, caller, name.Herd) != nil {
 		return nil, errs.E(errs.Denied, op, "%s may not define an external table", caller).WithHint("ask an admin of the herd")
 	}

@@ -116,11 +116,21 @@ func (s *server) Get(ctx context.Context, req *v1.GetTableRequest) (*v1.ManagedT
 			}
 		}
 	}
-	marks, err := catalog.PersonalColumns(v, t.Herd, plan.TableScheme+t.Table)
+	uri := plan.TableScheme + t.Table
+	if t.Definition.Kind() == table.KindExternal {
+		uri = t.Definition.Dataset
+	}
+	marks, err := catalog.PersonalColumns(v, t.Herd, uri)
 	if err != nil {
 		return nil, err
 	}
-	return withColumns(summaryOf(&t), t.Schema, marks)
+	out := summaryOf(&t)
+	if d := t.Definition; d != nil && d.Inspection != nil {
+		if out.Definition.Inspection, err = json.Marshal(d.Inspection); err != nil {
+			return nil, err
+		}
+	}
+	return withColumns(out, t.Schema, marks)
 }
 
 func summaryOf(t *metastore.Table) *v1.ManagedTable {

@@ -169,3 +169,18 @@ func TestLineageNamesTheWritersOfWhatWasRead(t *testing.T) {
 	s.replace("t", "later\n")
 	s.expectUpstream(reader.Id, first.Id, second.Id)
 }
+
+func TestTablesCountTowardsTheStorageQuota(t *testing.T) {
+	const size = 1 << 20
+	s := newSite(inprocess.OneNode(t))
+	s.transform = func(params map[string]string, _ string) (string, bool) {
+		return strings.Repeat(params["text"], size), true
+	}
+	s.must(s.Runs().Delete(s.Context(), &v1.DeleteRunRequest{Id: s.replace("t", "a").Id}))
+	herds := v1.NewHerdServiceClient(s.Operator())
+	if h, err := herds.Get(s.Context(), &v1.GetHerdRequest{Name: herd}); err != nil || h.Stored < size {
+		t.Errorf("the herd is %v, %v; want it to store the table's %d bytes", h, err, size)
+	}
+	s.must(herds.Put(s.Context(), &v1.PutHerdRequest{Herd: &v1.Herd{Name: herd, StoredQuota: size * 3 / 2}}))
+	expectError(t, inprocess.ErrOf(inprocess.Upload(s.Context(), s.Operator(), herd, make([]byte, size))), "storage quota")
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // Definition makes a name stand for a query (a view), or for data in another system (an external table). Such a table has no
@@ -21,6 +22,17 @@ type Definition struct {
 	URI     string            `json:"uri,omitempty"`
 	Options map[string]string `json:"options,omitempty"`
 	Dataset string            `json:"dataset,omitempty"`
+	// Inspection is set for an external table.
+	Inspection *Inspection `json:"inspection,omitempty"`
+}
+
+// Inspection is what the compiler has learnt about an external table when it was defined. Its readers are compiled from it.
+type Inspection struct {
+	Facts  connector.Facts     `json:"facts"`
+	Source plan.InferredSource `json:"source"`
+	Rows   float64             `json:"rows,omitempty"` // an estimate, or 0
+	// Origins is connector.Usage.Origins.
+	Origins []connector.Origin `json:"origins,omitempty"`
 }
 
 // The results of Definition.Kind.
@@ -69,7 +81,7 @@ func (d *Definition) CheckStored(op, name string) error {
 		return nil
 	}
 	return errs.E(errs.Invalid, op, "%s %s stores no rows", d.Kind(), name).
-		WithHint("read it by name in SQL; to make it an ordinary table, first remove it with `runink table drop %s`", name)
+		WithHint("read it by name; to make it an ordinary table, first remove it with `runink table drop %s`", name)
 }
 
 // HasRows returns the error for a definition whose name a table with files has.

@@ -209,6 +209,8 @@ type Info struct {
 	Schema     Schema
 	Rows       int64
 	Definition *Definition // nil if the table has files
+	// PartitionColumn is Layout.Column, or empty if that is unknown.
+	PartitionColumn string
 }
 
 // NotFound returns the error for a table that does not exist in a place, such as "herd prod".

@@ -96,8 +96,11 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings, fir
 		}
 	}
 	for b, u := range usage {
-		var err error
-		if b.Connector.Options, err = u.Into(b.Connector.Options); err != nil {
+		earlier, err := connector.UsageOf(b.Connector.Options) // of an external table
+		if u.Origins, u.IsTraced = earlier.Origins, earlier.IsTraced; err == nil {
+			b.Connector.Options, err = u.Into(b.Connector.Options)
+		}
+		if err != nil {
 			g.StreamingError(b, "%v", err).WithHint("this is a compiler bug; please report it and include the .dsl file")
 		}
 	}

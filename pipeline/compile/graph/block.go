@@ -106,6 +106,11 @@ type Block struct {
 	// IsTable is connector.Facts.Tabular. Listing is the table's listing, if the compiler needed its columns.
 	IsTable bool
 	Listing *connector.Listing
+
+	// Defined is the view or external table that a @source names. AST then has its definition.
+	Defined string
+	// PartitionColumn is set for a source without a contract, if its managed table is partitioned.
+	PartitionColumn string
 }
 
 // Feed holds the connector.Facts of the same names, which determine how changes are read.

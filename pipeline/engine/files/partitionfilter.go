@@ -2,6 +2,7 @@ package files
 
 import (
 	"slices"
+	"time"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
@@ -53,6 +54,32 @@ func (in *Input) withoutExcludedFiles(splits []Split, isTable bool) []Split {
 		}
 		return !f.wantsOutput(b.Block, func(name string) columns.Known { return table.Of(split.File, name) })
 	})
+}
+
+// TimeFilter returns a test of whether a plan may need the rows of a source in which a column lies in [from, to), and is not null.
+func TimeFilter(p *plan.Plan, env operator.Env, source *plan.Block, column string) func(from, to time.Time) bool {
+	f := &partitionFilter{setup: operator.Setup{Plan: p, Env: env}, conditions: map[conditionKey]*parsedCondition{}}
+	fields, resolution := p.Schemas[source.Out].Fields, time.Nanosecond
+	if i := plan.FieldIndex(fields, column); i >= 0 && fields[i].IsDateOnly() {
+		resolution = 24 * time.Hour
+	}
+	return func(from, to time.Time) bool {
+		from, last := from.Truncate(resolution), to.Add(-time.Nanosecond).Truncate(resolution)
+		known := columns.Known{Bounds: timeVector(from, last), NoNulls: true}
+		if last.Equal(from) {
+			known.Value = timeVector(from)
+		}
+		return f.wantsOutput(source, func(name string) columns.Known { return map[string]columns.Known{column: known}[name] })
+	}
+}
+
+func timeVector(times ...time.Time) *vector.Vector {
+	v := &vector.Vector{}
+	v.Reset(vector.Time, len(times))
+	for i, t := range times {
+		v.SetTime(i, t)
+	}
+	return v
 }
 
 // partitionValuesOf returns the partition values of a file. It omits a value that does not parse, so that the file
