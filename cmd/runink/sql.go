@@ -102,11 +102,16 @@ func submitQuery(c *cobra.Command, api *apiclient.Client, q *sqlcmd.ClusterQuery
 		return nil, err
 	}
 	fmt.Fprintln(c.ErrOrStderr(), "run", run.Id)
+	return awaitQuery(ctx, api, run, c.ErrOrStderr())
+}
+
+// awaitQuery prints why a run is waiting, and cancels it if ctx ends first.
+func awaitQuery(ctx context.Context, api *apiclient.Client, run *v1.Run, progress io.Writer) (*v1.Run, error) {
 	shown := ""
 	last, err := followRun(ctx, api, run.Id, func(now *v1.Run) error {
 		if now.Reason != "" && now.Reason != shown && !finalState(now.State) {
 			shown = now.Reason
-			fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", now.State, now.Reason)
+			fmt.Fprintf(progress, "%s: %s\n", now.State, now.Reason)
 		}
 		return nil
 	})

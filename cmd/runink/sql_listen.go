@@ -36,7 +36,7 @@ func addListenFlags(c *cobra.Command) {
 	f.set.DurationVar(&f.QueryTimeout, "query-timeout", 5*time.Minute, "with --listen, the time limit of each query")
 	f.set.DurationVar(&f.IdleTimeout, "idle-timeout", time.Hour, "with --listen, how long an idle session stays open")
 	f.set.StringVar(&f.CacheDir, "cache-dir", "", "with --listen, the directory for copies of tables (default: in the user's cache directory)")
-	f.set.StringVar(&f.cacheSize, "cache-size", "10Gi", "with --listen, the size of those copies, and so of the tables of one query")
+	f.set.StringVar(&f.cacheSize, "cache-size", "10Gi", "with --listen, the size of those copies; a query that reads more becomes a run")
 	c.Flags().AddFlagSet(f.set)
 	c.Long += `
 
@@ -108,6 +108,7 @@ func serveSQL(c *cobra.Command, f *listenFlags) error {
 		return err
 	}
 	defer anonymous.Close()
+	f.RunOnCluster = anonymous.runQuery
 	server, err := sqlendpoint.Listen(c.Context(), f.Config, v1.NewQueryServiceClient(anonymous))
 	if err != nil {
 		return err

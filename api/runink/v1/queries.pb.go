@@ -33,10 +33,13 @@ type QueryTable struct {
 	Files   []string               `protobuf:"bytes,6,rep,name=files,proto3" json:"files,omitempty"`      // digests of the stored files, in the order of their rows; only Resolve sets them
 	// Identifies the masks that the caller's copies have, and is empty if there are none. The digest of a file and this value
 	// together determine the content of its copy.
-	Masks         string `protobuf:"bytes,7,opt,name=masks,proto3" json:"masks,omitempty"`
-	Definition    []byte `protobuf:"bytes,8,opt,name=definition,proto3" json:"definition,omitempty"` // for a view or an external table, in the compiler's JSON form; Resolve also returns a view's tables
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Masks      string `protobuf:"bytes,7,opt,name=masks,proto3" json:"masks,omitempty"`
+	Definition []byte `protobuf:"bytes,8,opt,name=definition,proto3" json:"definition,omitempty"` // for a view or an external table, in the compiler's JSON form; Resolve also returns a view's tables
+	// Only Resolve sets these two, and only if the table is partitioned on a column that the caller's copies do not mask.
+	PartitionColumn string        `protobuf:"bytes,9,opt,name=partition_column,json=partitionColumn,proto3" json:"partition_column,omitempty"`
+	Extents         []*FileExtent `protobuf:"bytes,10,rep,name=extents,proto3" json:"extents,omitempty"` // for each of the files
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *QueryTable) Reset() {
@@ -125,6 +128,81 @@ func (x *QueryTable) GetDefinition() []byte {
 	return nil
 }
 
+func (x *QueryTable) GetPartitionColumn() string {
+	if x != nil {
+		return x.PartitionColumn
+	}
+	return ""
+}
+
+func (x *QueryTable) GetExtents() []*FileExtent {
+	if x != nil {
+		return x.Extents
+	}
+	return nil
+}
+
+// FileExtent limits the values of a table's partition column in one file. A local time counts as UTC.
+type FileExtent struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          int64                  `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`   // the first time, in seconds since 1970
+	To            int64                  `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`       // the first time after the partition
+	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"` // size of the stored file
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileExtent) Reset() {
+	*x = FileExtent{}
+	mi := &file_runink_v1_queries_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileExtent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileExtent) ProtoMessage() {}
+
+func (x *FileExtent) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_queries_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileExtent.ProtoReflect.Descriptor instead.
+func (*FileExtent) Descriptor() ([]byte, []int) {
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FileExtent) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *FileExtent) GetTo() int64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *FileExtent) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 type DescribeTablesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"` // herd that owns the tables
@@ -134,7 +212,7 @@ type DescribeTablesRequest struct {
 
 func (x *DescribeTablesRequest) Reset() {
 	*x = DescribeTablesRequest{}
-	mi := &file_runink_v1_queries_proto_msgTypes[1]
+	mi := &file_runink_v1_queries_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -146,7 +224,7 @@ func (x *DescribeTablesRequest) String() string {
 func (*DescribeTablesRequest) ProtoMessage() {}
 
 func (x *DescribeTablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[1]
+	mi := &file_runink_v1_queries_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -159,7 +237,7 @@ func (x *DescribeTablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeTablesRequest.ProtoReflect.Descriptor instead.
 func (*DescribeTablesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *DescribeTablesRequest) GetHerd() string {
@@ -178,7 +256,7 @@ type DescribeTablesResponse struct {
 
 func (x *DescribeTablesResponse) Reset() {
 	*x = DescribeTablesResponse{}
-	mi := &file_runink_v1_queries_proto_msgTypes[2]
+	mi := &file_runink_v1_queries_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -190,7 +268,7 @@ func (x *DescribeTablesResponse) String() string {
 func (*DescribeTablesResponse) ProtoMessage() {}
 
 func (x *DescribeTablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[2]
+	mi := &file_runink_v1_queries_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -203,7 +281,7 @@ func (x *DescribeTablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeTablesResponse.ProtoReflect.Descriptor instead.
 func (*DescribeTablesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DescribeTablesResponse) GetTables() []*QueryTable {
@@ -226,7 +304,7 @@ type ResolveQueryRequest struct {
 
 func (x *ResolveQueryRequest) Reset() {
 	*x = ResolveQueryRequest{}
-	mi := &file_runink_v1_queries_proto_msgTypes[3]
+	mi := &file_runink_v1_queries_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -238,7 +316,7 @@ func (x *ResolveQueryRequest) String() string {
 func (*ResolveQueryRequest) ProtoMessage() {}
 
 func (x *ResolveQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[3]
+	mi := &file_runink_v1_queries_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -251,7 +329,7 @@ func (x *ResolveQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveQueryRequest.ProtoReflect.Descriptor instead.
 func (*ResolveQueryRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ResolveQueryRequest) GetRequestId() string {
@@ -291,7 +369,7 @@ type TableReference struct {
 
 func (x *TableReference) Reset() {
 	*x = TableReference{}
-	mi := &file_runink_v1_queries_proto_msgTypes[4]
+	mi := &file_runink_v1_queries_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -303,7 +381,7 @@ func (x *TableReference) String() string {
 func (*TableReference) ProtoMessage() {}
 
 func (x *TableReference) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[4]
+	mi := &file_runink_v1_queries_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -316,7 +394,7 @@ func (x *TableReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableReference.ProtoReflect.Descriptor instead.
 func (*TableReference) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TableReference) GetCandidates() []string {
@@ -328,15 +406,16 @@ func (x *TableReference) GetCandidates() []string {
 
 type ResolveQueryResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Query         uint64                 `protobuf:"varint,1,opt,name=query,proto3" json:"query,omitempty"`  // number of the record in the query log, or 0 if no table exists
-	Tables        []*QueryTable          `protobuf:"bytes,2,rep,name=tables,proto3" json:"tables,omitempty"` // those that exist, each once
+	Query         uint64                 `protobuf:"varint,1,opt,name=query,proto3" json:"query,omitempty"`                 // number of the record in the query log, or 0 if no table exists
+	Tables        []*QueryTable          `protobuf:"bytes,2,rep,name=tables,proto3" json:"tables,omitempty"`                // those that exist, each once
+	MayRun        bool                   `protobuf:"varint,3,opt,name=may_run,json=mayRun,proto3" json:"may_run,omitempty"` // the caller may submit runs in the herd
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResolveQueryResponse) Reset() {
 	*x = ResolveQueryResponse{}
-	mi := &file_runink_v1_queries_proto_msgTypes[5]
+	mi := &file_runink_v1_queries_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +427,7 @@ func (x *ResolveQueryResponse) String() string {
 func (*ResolveQueryResponse) ProtoMessage() {}
 
 func (x *ResolveQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[5]
+	mi := &file_runink_v1_queries_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +440,7 @@ func (x *ResolveQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveQueryResponse.ProtoReflect.Descriptor instead.
 func (*ResolveQueryResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ResolveQueryResponse) GetQuery() uint64 {
@@ -378,6 +457,13 @@ func (x *ResolveQueryResponse) GetTables() []*QueryTable {
 	return nil
 }
 
+func (x *ResolveQueryResponse) GetMayRun() bool {
+	if x != nil {
+		return x.MayRun
+	}
+	return false
+}
+
 type ReadQueryFilesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`    // herd that owns the table
@@ -391,7 +477,7 @@ type ReadQueryFilesRequest struct {
 
 func (x *ReadQueryFilesRequest) Reset() {
 	*x = ReadQueryFilesRequest{}
-	mi := &file_runink_v1_queries_proto_msgTypes[6]
+	mi := &file_runink_v1_queries_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -403,7 +489,7 @@ func (x *ReadQueryFilesRequest) String() string {
 func (*ReadQueryFilesRequest) ProtoMessage() {}
 
 func (x *ReadQueryFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[6]
+	mi := &file_runink_v1_queries_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -416,7 +502,7 @@ func (x *ReadQueryFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadQueryFilesRequest.ProtoReflect.Descriptor instead.
 func (*ReadQueryFilesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReadQueryFilesRequest) GetHerd() string {
@@ -464,7 +550,7 @@ type ReadQueryFilesResponse struct {
 
 func (x *ReadQueryFilesResponse) Reset() {
 	*x = ReadQueryFilesResponse{}
-	mi := &file_runink_v1_queries_proto_msgTypes[7]
+	mi := &file_runink_v1_queries_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +562,7 @@ func (x *ReadQueryFilesResponse) String() string {
 func (*ReadQueryFilesResponse) ProtoMessage() {}
 
 func (x *ReadQueryFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[7]
+	mi := &file_runink_v1_queries_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +575,7 @@ func (x *ReadQueryFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadQueryFilesResponse.ProtoReflect.Descriptor instead.
 func (*ReadQueryFilesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReadQueryFilesResponse) GetData() []byte {
@@ -517,7 +603,7 @@ type QueryLogRequest struct {
 
 func (x *QueryLogRequest) Reset() {
 	*x = QueryLogRequest{}
-	mi := &file_runink_v1_queries_proto_msgTypes[8]
+	mi := &file_runink_v1_queries_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -529,7 +615,7 @@ func (x *QueryLogRequest) String() string {
 func (*QueryLogRequest) ProtoMessage() {}
 
 func (x *QueryLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[8]
+	mi := &file_runink_v1_queries_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -542,7 +628,7 @@ func (x *QueryLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryLogRequest.ProtoReflect.Descriptor instead.
 func (*QueryLogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *QueryLogRequest) GetHerd() string {
@@ -575,7 +661,7 @@ type QueryLogResponse struct {
 
 func (x *QueryLogResponse) Reset() {
 	*x = QueryLogResponse{}
-	mi := &file_runink_v1_queries_proto_msgTypes[9]
+	mi := &file_runink_v1_queries_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +673,7 @@ func (x *QueryLogResponse) String() string {
 func (*QueryLogResponse) ProtoMessage() {}
 
 func (x *QueryLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[9]
+	mi := &file_runink_v1_queries_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +686,7 @@ func (x *QueryLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryLogResponse.ProtoReflect.Descriptor instead.
 func (*QueryLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *QueryLogResponse) GetQueries() []*QueryRecord {
@@ -623,7 +709,7 @@ type QueryRecord struct {
 
 func (x *QueryRecord) Reset() {
 	*x = QueryRecord{}
-	mi := &file_runink_v1_queries_proto_msgTypes[10]
+	mi := &file_runink_v1_queries_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -635,7 +721,7 @@ func (x *QueryRecord) String() string {
 func (*QueryRecord) ProtoMessage() {}
 
 func (x *QueryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[10]
+	mi := &file_runink_v1_queries_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -648,7 +734,7 @@ func (x *QueryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryRecord.ProtoReflect.Descriptor instead.
 func (*QueryRecord) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *QueryRecord) GetNumber() uint64 {
@@ -697,7 +783,7 @@ type QueriedTable struct {
 
 func (x *QueriedTable) Reset() {
 	*x = QueriedTable{}
-	mi := &file_runink_v1_queries_proto_msgTypes[11]
+	mi := &file_runink_v1_queries_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -709,7 +795,7 @@ func (x *QueriedTable) String() string {
 func (*QueriedTable) ProtoMessage() {}
 
 func (x *QueriedTable) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_queries_proto_msgTypes[11]
+	mi := &file_runink_v1_queries_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -722,7 +808,7 @@ func (x *QueriedTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueriedTable.ProtoReflect.Descriptor instead.
 func (*QueriedTable) Descriptor() ([]byte, []int) {
-	return file_runink_v1_queries_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_queries_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *QueriedTable) GetName() string {
@@ -750,7 +836,7 @@ var File_runink_v1_queries_proto protoreflect.FileDescriptor
 
 const file_runink_v1_queries_proto_rawDesc = "" +
 	"\n" +
-	"\x17runink/v1/queries.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\x01\n" +
+	"\x17runink/v1/queries.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x02\n" +
 	"\n" +
 	"QueryTable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -762,7 +848,15 @@ const file_runink_v1_queries_proto_rawDesc = "" +
 	"\x05masks\x18\a \x01(\tR\x05masks\x12\x1e\n" +
 	"\n" +
 	"definition\x18\b \x01(\fR\n" +
-	"definition\"4\n" +
+	"definition\x12)\n" +
+	"\x10partition_column\x18\t \x01(\tR\x0fpartitionColumn\x12/\n" +
+	"\aextents\x18\n" +
+	" \x03(\v2\x15.runink.v1.FileExtentR\aextents\"F\n" +
+	"\n" +
+	"FileExtent\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\x03R\x02to\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\"4\n" +
 	"\x15DescribeTablesRequest\x12\x1b\n" +
 	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\"G\n" +
 	"\x16DescribeTablesResponse\x12-\n" +
@@ -776,10 +870,11 @@ const file_runink_v1_queries_proto_rawDesc = "" +
 	"\x0eTableReference\x12(\n" +
 	"\n" +
 	"candidates\x18\x01 \x03(\tB\b\xbaH\x05\x92\x01\x02\x10@R\n" +
-	"candidates\"[\n" +
+	"candidates\"t\n" +
 	"\x14ResolveQueryResponse\x12\x14\n" +
 	"\x05query\x18\x01 \x01(\x04R\x05query\x12-\n" +
-	"\x06tables\x18\x02 \x03(\v2\x15.runink.v1.QueryTableR\x06tables\"\x95\x01\n" +
+	"\x06tables\x18\x02 \x03(\v2\x15.runink.v1.QueryTableR\x06tables\x12\x17\n" +
+	"\amay_run\x18\x03 \x01(\bR\x06mayRun\"\x95\x01\n" +
 	"\x15ReadQueryFilesRequest\x12\x1b\n" +
 	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x14\n" +
 	"\x05query\x18\x02 \x01(\x04R\x05query\x12\x1d\n" +
@@ -824,42 +919,44 @@ func file_runink_v1_queries_proto_rawDescGZIP() []byte {
 	return file_runink_v1_queries_proto_rawDescData
 }
 
-var file_runink_v1_queries_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_runink_v1_queries_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_runink_v1_queries_proto_goTypes = []any{
 	(*QueryTable)(nil),             // 0: runink.v1.QueryTable
-	(*DescribeTablesRequest)(nil),  // 1: runink.v1.DescribeTablesRequest
-	(*DescribeTablesResponse)(nil), // 2: runink.v1.DescribeTablesResponse
-	(*ResolveQueryRequest)(nil),    // 3: runink.v1.ResolveQueryRequest
-	(*TableReference)(nil),         // 4: runink.v1.TableReference
-	(*ResolveQueryResponse)(nil),   // 5: runink.v1.ResolveQueryResponse
-	(*ReadQueryFilesRequest)(nil),  // 6: runink.v1.ReadQueryFilesRequest
-	(*ReadQueryFilesResponse)(nil), // 7: runink.v1.ReadQueryFilesResponse
-	(*QueryLogRequest)(nil),        // 8: runink.v1.QueryLogRequest
-	(*QueryLogResponse)(nil),       // 9: runink.v1.QueryLogResponse
-	(*QueryRecord)(nil),            // 10: runink.v1.QueryRecord
-	(*QueriedTable)(nil),           // 11: runink.v1.QueriedTable
-	(*timestamppb.Timestamp)(nil),  // 12: google.protobuf.Timestamp
+	(*FileExtent)(nil),             // 1: runink.v1.FileExtent
+	(*DescribeTablesRequest)(nil),  // 2: runink.v1.DescribeTablesRequest
+	(*DescribeTablesResponse)(nil), // 3: runink.v1.DescribeTablesResponse
+	(*ResolveQueryRequest)(nil),    // 4: runink.v1.ResolveQueryRequest
+	(*TableReference)(nil),         // 5: runink.v1.TableReference
+	(*ResolveQueryResponse)(nil),   // 6: runink.v1.ResolveQueryResponse
+	(*ReadQueryFilesRequest)(nil),  // 7: runink.v1.ReadQueryFilesRequest
+	(*ReadQueryFilesResponse)(nil), // 8: runink.v1.ReadQueryFilesResponse
+	(*QueryLogRequest)(nil),        // 9: runink.v1.QueryLogRequest
+	(*QueryLogResponse)(nil),       // 10: runink.v1.QueryLogResponse
+	(*QueryRecord)(nil),            // 11: runink.v1.QueryRecord
+	(*QueriedTable)(nil),           // 12: runink.v1.QueriedTable
+	(*timestamppb.Timestamp)(nil),  // 13: google.protobuf.Timestamp
 }
 var file_runink_v1_queries_proto_depIdxs = []int32{
-	0,  // 0: runink.v1.DescribeTablesResponse.tables:type_name -> runink.v1.QueryTable
-	4,  // 1: runink.v1.ResolveQueryRequest.tables:type_name -> runink.v1.TableReference
-	0,  // 2: runink.v1.ResolveQueryResponse.tables:type_name -> runink.v1.QueryTable
-	10, // 3: runink.v1.QueryLogResponse.queries:type_name -> runink.v1.QueryRecord
-	12, // 4: runink.v1.QueryRecord.time:type_name -> google.protobuf.Timestamp
-	11, // 5: runink.v1.QueryRecord.tables:type_name -> runink.v1.QueriedTable
-	1,  // 6: runink.v1.QueryService.Describe:input_type -> runink.v1.DescribeTablesRequest
-	3,  // 7: runink.v1.QueryService.Resolve:input_type -> runink.v1.ResolveQueryRequest
-	6,  // 8: runink.v1.QueryService.Read:input_type -> runink.v1.ReadQueryFilesRequest
-	8,  // 9: runink.v1.QueryService.Log:input_type -> runink.v1.QueryLogRequest
-	2,  // 10: runink.v1.QueryService.Describe:output_type -> runink.v1.DescribeTablesResponse
-	5,  // 11: runink.v1.QueryService.Resolve:output_type -> runink.v1.ResolveQueryResponse
-	7,  // 12: runink.v1.QueryService.Read:output_type -> runink.v1.ReadQueryFilesResponse
-	9,  // 13: runink.v1.QueryService.Log:output_type -> runink.v1.QueryLogResponse
-	10, // [10:14] is the sub-list for method output_type
-	6,  // [6:10] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	1,  // 0: runink.v1.QueryTable.extents:type_name -> runink.v1.FileExtent
+	0,  // 1: runink.v1.DescribeTablesResponse.tables:type_name -> runink.v1.QueryTable
+	5,  // 2: runink.v1.ResolveQueryRequest.tables:type_name -> runink.v1.TableReference
+	0,  // 3: runink.v1.ResolveQueryResponse.tables:type_name -> runink.v1.QueryTable
+	11, // 4: runink.v1.QueryLogResponse.queries:type_name -> runink.v1.QueryRecord
+	13, // 5: runink.v1.QueryRecord.time:type_name -> google.protobuf.Timestamp
+	12, // 6: runink.v1.QueryRecord.tables:type_name -> runink.v1.QueriedTable
+	2,  // 7: runink.v1.QueryService.Describe:input_type -> runink.v1.DescribeTablesRequest
+	4,  // 8: runink.v1.QueryService.Resolve:input_type -> runink.v1.ResolveQueryRequest
+	7,  // 9: runink.v1.QueryService.Read:input_type -> runink.v1.ReadQueryFilesRequest
+	9,  // 10: runink.v1.QueryService.Log:input_type -> runink.v1.QueryLogRequest
+	3,  // 11: runink.v1.QueryService.Describe:output_type -> runink.v1.DescribeTablesResponse
+	6,  // 12: runink.v1.QueryService.Resolve:output_type -> runink.v1.ResolveQueryResponse
+	8,  // 13: runink.v1.QueryService.Read:output_type -> runink.v1.ReadQueryFilesResponse
+	10, // 14: runink.v1.QueryService.Log:output_type -> runink.v1.QueryLogResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_queries_proto_init() }
@@ -873,7 +970,7 @@ func file_runink_v1_queries_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_queries_proto_rawDesc), len(file_runink_v1_queries_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

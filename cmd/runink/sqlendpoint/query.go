@@ -11,10 +11,13 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/units"
@@ -30,6 +33,12 @@ type query struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 
+	request  *worker.Request
+	resolved *v1.ResolveQueryResponse // nil if the query is only described
+
+	// filling is held while files are added to the directory, so that none is left if the process exits meanwhile.
+	filling sync.Mutex
+
 	stdin  io.Writer
 	stdout *os.File
 	reader *bufio.Reader
@@ -44,16 +53,28 @@ type query struct {
 	err    error // what ended the rows
 }
 
+// maxResolutions limits how often a query starts again because a compaction, an erasure or a mark has changed its files.
+const maxResolutions = 3
+
 // startQuery returns once the columns are known.
-func (c *session) startQuery(ctx context.Context, text *syntax.QueryText, p *portal) (rows, error) {
+func (c *session) startQuery(ctx context.Context, text *syntax.QueryText, p *portal) (result rows, err error) {
+	deadline := time.Now().Add(c.queryTimeout())
+	for range maxResolutions {
+		if result, err = c.tryQuery(ctx, deadline, text, p); !errors.Is(err, errs.Conflict) {
+			break
+		}
+	}
+	return result, err
+}
+
+func (c *session) tryQuery(ctx context.Context, deadline time.Time, text *syntax.QueryText, p *portal) (rows, error) {
 	q := &query{session: c}
-	limit := c.queryTimeout()
-	timed, stopTimer := context.WithTimeoutCause(ctx, limit, failure(codeCanceled, "the limit is "+limit.String(), "canceling statement due to statement timeout"))
+	timed, stopTimer := context.WithDeadlineCause(ctx, deadline, failure(codeCanceled, "the limit is "+c.queryTimeout().String(), "canceling statement due to statement timeout"))
 	q.ctx, q.cancel = context.WithCancelCause(timed)
 	context.AfterFunc(q.ctx, stopTimer)
 	c.active.Store(q)
-	request := &worker.Request{Session: c.catalogSession(), Text: text.Text, Params: p.params, OnlyDescribe: p.onlyDescribes, Memory: c.server.QueryMemory}
-	err := q.start(request, text)
+	q.request = &worker.Request{Session: c.catalogSession(), Text: text.Text, Params: p.params, OnlyDescribe: p.onlyDescribes, Memory: c.server.QueryMemory}
+	err := q.start(text)
 	if err == nil {
 		_, err = q.read()
 	}
@@ -65,8 +86,8 @@ func (c *session) startQuery(ctx context.Context, text *syntax.QueryText, p *por
 	return q, nil
 }
 
-// start waits for a place among the running queries, gets the tables, and starts the process.
-func (q *query) start(request *worker.Request, text *syntax.QueryText) (err error) {
+// start waits for a place among the running queries, starts the process, and resolves the tables while the process initializes.
+func (q *query) start(text *syntax.QueryText) (err error) {
 	s := q.session.server
 	select {
 	case s.running <- struct{}{}:
@@ -74,12 +95,14 @@ func (q *query) start(request *worker.Request, text *syntax.QueryText) (err erro
 		return q.ctx.Err()
 	}
 	release := func() {
-		if err := os.RemoveAll(request.Dir); err != nil {
+		q.filling.Lock()
+		defer q.filling.Unlock()
+		if err := os.RemoveAll(q.request.Dir); err != nil {
 			s.Log.Warn("cannot remove the files of a query", "err", err)
 		}
 		<-s.running
 	}
-	cmd, err := q.launch(request, text)
+	cmd, err := q.launch()
 	if err != nil {
 		release()
 		return err
@@ -90,16 +113,16 @@ func (q *query) start(request *worker.Request, text *syntax.QueryText) (err erro
 		q.exitErr = cmd.Wait()
 		release()
 	}()
-	return q.write(request)
+	if err := q.resolve(text); err != nil {
+		return err
+	}
+	return q.write(q.request)
 }
 
-func (q *query) launch(request *worker.Request, text *syntax.QueryText) (_ *exec.Cmd, err error) {
+func (q *query) launch() (_ *exec.Cmd, err error) {
 	const bufferSize = 64 << 10
 	s := q.session.server
-	if request.Dir, err = os.MkdirTemp(s.cache.dir, "query-"); err != nil {
-		return nil, err
-	}
-	if err := q.session.provideTables(q.ctx, request, text); err != nil {
+	if q.request.Dir, err = os.MkdirTemp(s.cache.dir, "query-"); err != nil {
 		return nil, err
 	}
 	// Unlike StdoutPipe, this pipe can still be read after Wait.
@@ -157,15 +180,32 @@ func (q *query) read() ([][]byte, error) {
 		case worker.KindError:
 			e := &worker.Error{}
 			return nil, cmp.Or(json.Unmarshal(body, e), error(e))
+		case worker.KindNeeds:
+			err = answer(q, body, q.grant)
+		case worker.KindRun:
+			err = answer(q, body, q.runOnCluster)
+		default:
+			err = answer(q, body, func(any) ([]worker.Table, error) { return q.session.listTables(q.ctx) })
 		}
-		tables, err := q.session.listTables(q.ctx)
 		if err != nil {
 			return nil, err
 		}
-		if err := q.write(tables); err != nil {
-			return nil, err
-		}
 	}
+}
+
+// answer handles a message for which the process waits.
+func answer[Question, Answer any](q *query, body []byte, handle func(Question) (Answer, error)) error {
+	var question Question
+	if err := json.Unmarshal(body, &question); err != nil {
+		return err
+	}
+	q.filling.Lock()
+	result, err := handle(question)
+	q.filling.Unlock()
+	if err != nil {
+		return err
+	}
+	return q.write(result)
 }
 
 // crash explains why a pipe to the process has broken.

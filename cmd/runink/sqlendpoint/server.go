@@ -2,6 +2,7 @@
 //
 // It holds no credentials. For each query it calls the API with the client's password, which decides what the client may
 // read, and receives files that are already masked for that client. The query itself runs in a process of package worker.
+// One that reads an external table, or more than the cache holds, becomes a run of that client.
 //
 // The protocol is described in the chapter "Frontend/Backend Protocol" of PostgreSQL's manual.
 package sqlendpoint
@@ -12,6 +13,7 @@ import (
 	"crypto/subtle"
 	"crypto/tls"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"sync"
@@ -22,6 +24,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 )
@@ -42,7 +45,18 @@ type Config struct {
 	// WorkerPath and WorkerArgs, which start with the program's name, start a process that calls worker.Serve.
 	WorkerPath string
 	WorkerArgs []string
-	Log        *slog.Logger
+	// RunOnCluster submits a run with the credentials in ctx, and downloads its output. It cancels the run if ctx ends first.
+	RunOnCluster func(ctx context.Context, run ClusterRun) error
+	Log          *slog.Logger
+}
+
+// ClusterRun is a query that the endpoint cannot run itself. Its plan comes from the sandbox, so it must not make the endpoint
+// read or execute any file.
+type ClusterRun struct {
+	worker.Run
+	Herd     string
+	MaxBytes int64 // of the output
+	Output   io.Writer
 }
 
 // Server is a SQL endpoint.

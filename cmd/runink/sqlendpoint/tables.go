@@ -23,7 +23,11 @@ import (
 const maxLoggedBytes = 2048
 
 func workerTable(t *v1.QueryTable) worker.Table {
-	return worker.Table{Name: t.GetName(), Rows: t.GetRows(), Bytes: t.GetBytes(), Schema: t.GetSchema(), Definition: t.GetDefinition()}
+	out := worker.Table{Name: t.GetName(), Rows: t.GetRows(), Bytes: t.GetBytes(), Schema: t.GetSchema(), Definition: t.GetDefinition(), PartitionColumn: t.GetPartitionColumn()}
+	for _, e := range t.GetExtents() {
+		out.Extents = append(out.Extents, worker.Extent{From: e.GetFrom(), To: e.GetTo()})
+	}
+	return out
 }
 
 func (c *session) listTables(ctx context.Context) (tables []worker.Table, _ error) {
@@ -34,50 +38,77 @@ func (c *session) listTables(ctx context.Context) (tables []worker.Table, _ erro
 	return tables, err
 }
 
-// provideTables adds the tables of a query to its request, and puts their files in its directory. It always calls the API, so a
-// revoked key runs no further query.
-func (c *session) provideTables(ctx context.Context, request *worker.Request, text *syntax.QueryText) (err error) {
+// resolve adds the tables of a query to its request. It always calls the API, so a revoked key runs no further query.
+func (q *query) resolve(text *syntax.QueryText) (err error) {
+	c, request := q.session, q.request
 	if request.OnlyDescribe { // Nothing is read, so nothing is logged.
-		request.Tables, err = c.listTables(ctx)
+		request.Tables, err = c.listTables(q.ctx)
 		return err
 	}
-	for range maxResolutions {
-		request.Tables = nil
-		if err = c.provideLatestVersions(ctx, request, text); !errors.Is(err, errs.Conflict) {
-			break
-		}
-	}
-	return err
-}
-
-// maxResolutions limits how often a query starts again because a compaction, an erasure or a mark has changed its files.
-const maxResolutions = 3
-
-func (c *session) provideLatestVersions(ctx context.Context, request *worker.Request, text *syntax.QueryText) error {
 	resolution := &v1.ResolveQueryRequest{RequestId: apiclient.NewRequestID(), Herd: c.herd, Statement: shortened(text.Redacted)}
 	for _, path := range text.Tables {
 		if names, isSystem := request.Session.Candidates(path); !isSystem {
 			resolution.Tables = append(resolution.Tables, &v1.TableReference{Candidates: names})
 		}
 	}
-	resp, err := c.server.api.Resolve(ctx, resolution)
-	if err != nil {
-		return err
-	}
-	var size int64
-	for _, t := range resp.GetTables() {
-		size += t.GetBytes()
-	}
-	if limit := c.server.CacheSize; size > limit {
-		return failure(codeLimit, "run it on the cluster with runink sql --herd, or raise --cache-size", "the query's tables have %s, but the limit is %s", units.HumanSize(size), units.Size(limit))
-	}
-	for _, t := range resp.GetTables() {
-		if err := c.provideFiles(ctx, resp.GetQuery(), t, request.FilesDir(t.GetName())); err != nil {
-			return err
-		}
+	q.resolved, err = c.server.api.Resolve(q.ctx, resolution)
+	for _, t := range q.resolved.GetTables() {
 		request.Tables = append(request.Tables, workerTable(t))
 	}
-	return nil
+	return err
+}
+
+// grant puts the files that a query needs in its directory, unless the query must run on the cluster.
+func (q *query) grant(needs worker.Needs) (worker.Grant, error) {
+	var size int64
+	digests := map[string][]string{}
+	for _, t := range q.resolved.GetTables() {
+		indexes, isRead := needs.Files[t.GetName()]
+		if isRead && len(t.GetExtents()) == 0 {
+			digests[t.GetName()] = t.GetFiles()
+			size += t.GetBytes()
+		}
+		for i, extent := range t.GetExtents() {
+			if _, isNeeded := slices.BinarySearch(indexes, i); isNeeded {
+				digests[t.GetName()] = append(digests[t.GetName()], t.GetFiles()[i])
+				size += extent.GetBytes()
+			}
+		}
+	}
+	switch limit := q.session.server.CacheSize; {
+	case needs.External != "":
+		return q.grantRun("ask an admin for that role, or to load the data into a table", "it reads external table "+needs.External)
+	case size > limit:
+		return q.grantRun("limit it to fewer partitions, or ask for that role or a larger --cache-size",
+			fmt.Sprintf("it reads %s, and the endpoint's limit is %s", units.HumanSize(size), units.Size(limit)))
+	}
+	for _, t := range q.resolved.GetTables() {
+		if err := q.session.provideFiles(q.ctx, q.resolved.GetQuery(), t, digests[t.GetName()], q.request.FilesDir(t.GetName())); err != nil {
+			return worker.Grant{}, err
+		}
+	}
+	return worker.Grant{}, nil
+}
+
+func (q *query) grantRun(hint, reason string) (worker.Grant, error) {
+	if !q.resolved.GetMayRun() {
+		return worker.Grant{}, failure(codeDenied, hint, "this query must run on the cluster, which requires the runner role: %s", reason)
+	}
+	return worker.Grant{OnCluster: true}, nil
+}
+
+// runOnCluster stores the output of a run as the query's result.
+func (q *query) runOnCluster(run worker.Run) (_ struct{}, err error) {
+	s := q.session.server
+	file, err := os.OpenFile(q.request.ResultFile(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
+	if err != nil {
+		return struct{}{}, err
+	}
+	err = s.RunOnCluster(q.ctx, ClusterRun{Run: run, Herd: q.session.herd, MaxBytes: s.CacheSize, Output: file})
+	if err != nil && errs.KindOf(err) == errs.Internal {
+		err = worker.RunError(err)
+	}
+	return struct{}{}, errs.Join(err, file.Close())
 }
 
 func shortened(statement string) string {
@@ -88,14 +119,14 @@ func shortened(statement string) string {
 	return strings.ToValidUTF8(statement[:maxLoggedBytes-len(ellipsis)], "") + ellipsis
 }
 
-func (c *session) provideFiles(ctx context.Context, query uint64, t *v1.QueryTable, dir string) error {
-	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil { // An earlier resolution may have filled it.
+func (c *session) provideFiles(ctx context.Context, query uint64, t *v1.QueryTable, digests []string, dir string) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
 	cache := c.server.cache
 	table := tableKey{c.herd, t.GetName()}
 	var wanted []wantedFile
-	for i, digest := range t.GetFiles() {
+	for i, digest := range digests {
 		wanted = append(wanted, wantedFile{fileKey{digest, t.GetMasks()}, filepath.Join(dir, fmt.Sprintf("%010d.parquet", i))})
 	}
 	if err := cache.retain(table, t.GetFiles()); err != nil {

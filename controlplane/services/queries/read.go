@@ -28,6 +28,10 @@ type masks struct {
 	request rewrite.Request
 }
 
+func (m masks) hides(column string) bool {
+	return slices.ContainsFunc(m.request.Fields, func(f plan.Field) bool { return f.Name == column && f.PII != "" })
+}
+
 func masksFor(r barn.Reader, caller service.Caller, t *metastore.Table, version int) (masks, error) {
 	schema, err := t.SchemaOf(r, version)
 	if err != nil || caller.CanReadPersonalData(t.Herd) {

@@ -103,7 +103,7 @@ func (s *server) Resolve(ctx context.Context, req *v1.ResolveQueryRequest) (*v1.
 	if err != nil || len(found) == 0 {
 		return &v1.ResolveQueryResponse{}, err
 	}
-	out := &v1.ResolveQueryResponse{}
+	out := &v1.ResolveQueryResponse{MayRun: s.h.Policy.Permits(v1.RunService_Submit_FullMethodName, service.CallerOf(ctx), req.GetHerd()) == nil}
 	r := record{Herd: req.GetHerd(), Statement: req.GetStatement()}
 	for i := range found {
 		t, err := resolve(v, service.CallerOf(ctx), &found[i])
@@ -152,12 +152,27 @@ func resolve(r barn.Reader, caller service.Caller, t *metastore.Table) (*v1.Quer
 	if err != nil {
 		return nil, err
 	}
-	if out.Files, err = digestsOf(r, t, t.Latest); err != nil {
+	m, err := masksFor(r, caller, t, t.Latest)
+	if err != nil {
 		return nil, err
 	}
-	m, err := masksFor(r, caller, t, t.Latest)
-	out.Masks = m.id
+	if out.Masks = m.id; t.Layout != nil && t.Size.Rows > 0 && !m.hides(t.Layout.Column) {
+		return out, addPartitions(r, t, out)
+	}
+	out.Files, err = digestsOf(r, t, t.Latest)
 	return out, err
+}
+
+func addPartitions(r barn.Reader, t *metastore.Table, out *v1.QueryTable) error {
+	all, err := metastore.Partitions(r, t.Name)
+	out.PartitionColumn = t.Layout.Column
+	for _, p := range all {
+		for _, f := range p.FilesAt(t.Latest) {
+			out.Files = append(out.Files, f.Digest)
+			out.Extents = append(out.Extents, &v1.FileExtent{From: p.From.Unix(), To: p.To.Unix(), Bytes: f.Bytes})
+		}
+	}
+	return err
 }
 
 func digestsOf(r barn.Reader, t *metastore.Table, version int) (digests []string, _ error) {

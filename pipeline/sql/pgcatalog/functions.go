@@ -47,8 +47,10 @@ func functions() []function {
 		{"has_schema_privilege", 2, 3, privilege("USAGE")},
 		{"has_database_privilege", 2, 3, privilege("CONNECT")},
 		{"format_type", 2, 2, func(*Catalog, []sql.Argument) (string, error) { return formatType(), nil }},
+		{"pg_get_viewdef", 1, 2, fixed(`(SELECT v.definition FROM pg_catalog.pg_views v JOIN pg_catalog.pg_namespace n ON n.nspname = v.schemaname
+			JOIN pg_catalog.pg_class c ON c.relnamespace = n.oid AND c.relname = v.viewname WHERE c.oid = $1::regclass)`)},
 		// A herd has none of the objects that these describe.
-		{`obj_description col_description shobj_description pg_get_expr pg_get_constraintdef pg_get_indexdef pg_get_viewdef pg_get_triggerdef
+		{`obj_description col_description shobj_description pg_get_expr pg_get_constraintdef pg_get_indexdef pg_get_triggerdef
 			pg_get_partkeydef pg_get_serial_sequence pg_get_statisticsobjdef_columns pg_get_function_result pg_get_function_arguments`, 1, 3, fixed("NULL::text")},
 
 		{"regclass_in", 1, 1, required("relation", classOID)},

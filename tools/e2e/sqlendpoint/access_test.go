@@ -89,6 +89,7 @@ func TestViewsThroughTheEndpoint(t *testing.T) {
 	expectRows(t, runner, "SELECT half, line, 1 / 2 FROM shop.first", "0.5|to ann@example.org|0")
 	expectRows(t, viewer, "SELECT line, line LIKE '%ann%' FROM shop.first", "***|f")
 	expectRows(t, viewer, "SELECT viewname FROM pg_views ORDER BY 1", "first;halves")
+	expectRows(t, viewer, "SELECT pg_get_viewdef(oid, true) FROM pg_class WHERE relname = 'first'", "FROM halves WHERE half < 1")
 	expectRows(t, viewer, "SELECT count(*) FROM pg_tables WHERE tablename = 'first'", "0")
 	expectRows(t, viewer, `SELECT table_type, column_name FROM information_schema.tables JOIN information_schema.columns USING (table_name)
 		WHERE table_name = 'first' ORDER BY 2`, "VIEW|half;VIEW|line")

@@ -73,7 +73,7 @@ func TestMemoryAndDiskLimits(t *testing.T) {
 	s := newSite(t, "--query-memory", "384Mi", "--cache-size", "100Ki")
 	s.write("large", "SELECT md5(n::text) AS hash FROM generate_series(1, 20000) AS n")
 	conn := s.as("viewer").connect(t)
-	expectCode(t, conn, "SELECT * FROM large", "53400")
+	expectCode(t, conn, "SELECT * FROM large", "42501")
 	expectCode(t, conn, "SELECT length(string_agg(repeat(n::text, 100000), '')) FROM generate_series(1, 10000) AS n", "53200")
 	// A sort of more than the limit uses the disk.
 	expectRows(t, conn, "SELECT max(place) FROM (SELECT row_number() OVER (PARTITION BY n / 10 ORDER BY repeat(md5(n::text), 16)) AS place FROM generate_series(1, 1000000) AS n) AS t", "10")

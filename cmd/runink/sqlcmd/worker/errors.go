@@ -46,7 +46,8 @@ func compileError(diags *lang.Diagnostics, text string) *Error {
 	return &Error{Code: "XX000", Message: diags.Render()}
 }
 
-func errorOf(err error) *Error {
+// RunError returns the error for a query that has failed while it ran, here or on the cluster.
+func RunError(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}

@@ -1,7 +1,8 @@
 // Package worker runs one query of the SQL endpoint, in a process of its own.
 //
 // The process has no credentials, and reads only the files that the endpoint has put in its directory. The endpoint can
-// therefore stop a query by killing it, and no query can exhaust the memory of another.
+// therefore stop a query by killing it, and no query can exhaust the memory of another. For a query that must run on the
+// cluster, the process only compiles the plan, and converts the run's output.
 //
 // The endpoint writes a Request as JSON to standard input. The worker writes messages to standard output, which are
 // framed like those of PostgreSQL: a kind, and a length of four bytes that counts itself.
@@ -13,6 +14,7 @@ import (
 	"io"
 	"path/filepath"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/sql/pgcatalog"
 )
 
@@ -42,12 +44,44 @@ type Table struct {
 	Rows, Bytes int64
 	Schema      json.RawMessage
 	Definition  json.RawMessage `json:",omitempty"`
+	// Extents has an element for each file, if the query may skip files by the values of PartitionColumn.
+	PartitionColumn string   `json:",omitempty"`
+	Extents         []Extent `json:",omitempty"`
 }
+
+// Extent is the interval [From, To) of a partition, in seconds since 1970.
+type Extent struct{ From, To int64 }
+
+// Needs says what a query reads.
+type Needs struct {
+	// Files has an entry for each stored table. If the table has Extents, it lists the indexes of the files that may matter.
+	Files map[string][]int
+	// External names an external table, if the query reads any.
+	External string
+}
+
+// Grant answers Needs. Unless the query must run on the cluster, its files are in their directories.
+type Grant struct{ OnCluster bool }
+
+// Run is a query for the cluster.
+type Run struct {
+	Plan   *plan.Plan
+	Params map[string]string
+}
+
+// ResultFile returns the path for the output of a Run.
+func (r *Request) ResultFile() string { return filepath.Join(r.Dir, resultFile) }
+
+const resultFile = "result.arrow"
 
 // The kinds of messages.
 const (
 	// KindListTables asks for all the herd's tables, as a JSON array on standard input.
 	KindListTables = 'L'
+	// KindNeeds has Needs as JSON, and asks for a Grant.
+	KindNeeds = 'N'
+	// KindRun has a Run as JSON. Any value answers it, once the Request.ResultFile is complete.
+	KindRun = 'R'
 	// KindColumns has a JSON array of Column, and precedes the rows.
 	KindColumns = 'T'
 	// KindRow is PostgreSQL's DataRow, with values as text.

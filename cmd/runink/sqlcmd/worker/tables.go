@@ -28,7 +28,7 @@ func (q *query) find(name string) *Table {
 }
 
 func (t *Table) info() (table.Info, error) {
-	info := table.Info{Rows: t.Rows}
+	info := table.Info{Rows: t.Rows, PartitionColumn: t.PartitionColumn}
 	err := json.Unmarshal(t.Schema, &info.Schema)
 	if len(t.Definition) > 0 && err == nil {
 		err = json.Unmarshal(t.Definition, &info.Definition)
@@ -69,10 +69,7 @@ func (q *query) Find(_ context.Context, _, name string, _ int) (table.Info, erro
 
 func (q *query) listTables() (tables []pgcatalog.Table, _ error) {
 	var all []Table
-	if err := writeJSON(q.out, KindListTables, nil); err != nil {
-		return nil, err
-	}
-	if err := q.in.Decode(&all); err != nil {
+	if err := q.ask(KindListTables, nil, &all); err != nil {
 		return nil, err
 	}
 	for _, t := range all {
@@ -81,10 +78,7 @@ func (q *query) listTables() (tables []pgcatalog.Table, _ error) {
 			return nil, err
 		}
 		schema, listed := info.Schema, pgcatalog.Table{Name: t.Name, Rows: t.Rows, Bytes: t.Bytes}
-		switch info.Definition.Kind() {
-		case table.KindExternal: // The endpoint cannot read it.
-			continue
-		case table.KindView:
+		if info.Definition.Kind() == table.KindView {
 			listed.View = info.Definition.Query
 		}
 		for _, f := range schema.Fields {
@@ -136,8 +130,12 @@ func (q *query) writeRelation(name string) error {
 	if err := w.Close(); err != nil {
 		return err
 	}
-	if err := os.Mkdir(q.FilesDir(name), 0o700); err != nil {
+	return q.writeOnlyFile(name, file.Bytes())
+}
+
+func (q *query) writeOnlyFile(table string, content []byte) error {
+	if err := os.MkdirAll(q.FilesDir(table), 0o700); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(q.FilesDir(name), "rows.parquet"), file.Bytes(), 0o600)
+	return os.WriteFile(filepath.Join(q.FilesDir(table), "rows.parquet"), content, 0o600)
 }

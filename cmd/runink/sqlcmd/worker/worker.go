@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -56,7 +55,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 		err = q.execute(ctx)
 	}
 	if err != nil {
-		return writeJSON(out, KindError, errorOf(err))
+		return writeJSON(out, KindError, RunError(err))
 	}
 	return writeJSON(out, KindComplete, nil)
 }
@@ -68,22 +67,60 @@ func limitMemory(limit int64) error {
 	return syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: uint64(limit), Max: uint64(limit)})
 }
 
+// ask sends a message to the endpoint, and waits for its answer.
+func (q *query) ask(kind byte, question, answer any) error {
+	if err := writeJSON(q.out, kind, question); err != nil {
+		return err
+	}
+	return q.in.Decode(answer)
+}
+
 func (q *query) execute(ctx context.Context) error {
-	p, err := q.compile(ctx)
+	p, err := q.compile(ctx, "-")
 	if err != nil {
 		return err
 	}
+	if q.OnlyDescribe {
+		_, err := q.sendColumns(p)
+		return err
+	}
+	params := paramsOf(p)
+	needs, err := q.needsOf(p, params)
+	if err != nil {
+		return err
+	}
+	var grant Grant
+	if len(needs.Files) > 0 || needs.External != "" {
+		if err := q.ask(KindNeeds, needs, &grant); err != nil {
+			return err
+		}
+	}
+	if grant.OnCluster {
+		return q.runOnCluster(ctx, params)
+	}
+	inputs, err := q.inputs(p, needs)
+	if err != nil {
+		return err
+	}
+	return q.run(ctx, p, params, inputs)
+}
+
+func paramsOf(p *plan.Plan) map[string]string {
+	params := map[string]string{}
+	if slices.ContainsFunc(p.Params, func(p plan.Param) bool { return p.Name == plan.RunStarted }) {
+		params[plan.RunStarted] = time.Now().UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)
+	}
+	return params
+}
+
+func (q *query) sendColumns(p *plan.Plan) (rows rowFormat, _ error) {
 	var columns []Column
-	rows := rowFormat{}
 	for i, f := range p.Schemas[p.Find(compile.QuerySink).In[0]].Fields {
 		held := sql.FieldType(&f, nil).Bare()
 		rows.types = append(rows.types, held)
 		columns = append(columns, columnOf(q.results[i], held))
 	}
-	if err := writeJSON(q.out, KindColumns, columns); err != nil || q.OnlyDescribe {
-		return err
-	}
-	return q.run(ctx, p, rows)
+	return rows, writeJSON(q.out, KindColumns, columns)
 }
 
 func columnOf(result types.Member, held types.Type) Column {
@@ -94,58 +131,62 @@ func columnOf(result types.Member, held types.Type) Column {
 	return Column{Name: result.Name, Type: t.OID, Size: t.Size, Modifier: pgcatalog.Modifier(held)}
 }
 
-func (q *query) compile(ctx context.Context) (*plan.Plan, error) {
+func (q *query) compile(ctx context.Context, sink string) (*plan.Plan, error) {
 	ctx = compile.WithSQLServer(ctx, q)
 	ctx = compile.WithTableCatalog(ctx, func(compile.TableCatalog) compile.TableCatalog { return q })
+	return q.compileText(ctx, q.Text, q.tableURI, sink)
+}
+
+func (q *query) compileText(ctx context.Context, text string, tableURI func(string) string, sink string) (*plan.Plan, error) {
 	r, err := (&compile.Query{
-		File: queryFile, Text: q.Text, Language: lang.NewestVersion(), Dialect: lang.DialectPostgres, Table: q.tableURI,
-		Sink: "-", SinkFormat: arrow.Def.Name, IsPreview: true,
+		File: queryFile, Text: text, Language: lang.NewestVersion(), Dialect: lang.DialectPostgres, Table: tableURI,
+		Sink: sink, SinkFormat: arrow.Def.Name, IsPreview: true,
 	}).Compile(ctx, q.Dir)
 	if err != nil {
 		return nil, err
 	}
+	if sink != "-" {
+		r.ForCluster()
+	}
 	if r.Diags.HasErrors() {
-		return nil, compileError(r.Diags, q.Text)
+		return nil, compileError(r.Diags, text)
 	}
 	return r.Plans[0], nil
 }
 
-func (q *query) run(ctx context.Context, p *plan.Plan, rows rowFormat) error {
-	inputs, err := q.inputs(p)
+// runOnCluster has the endpoint submit the query, and then sends the rows of its output.
+func (q *query) runOnCluster(ctx context.Context, params map[string]string) error {
+	p, err := q.compile(ctx, plan.QueryResultDir+resultFile)
 	if err != nil {
 		return err
 	}
-	params := map[string]string{}
-	if slices.ContainsFunc(p.Params, func(p plan.Param) bool { return p.Name == plan.RunStarted }) {
-		params[plan.RunStarted] = time.Now().UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)
+	for _, name := range p.ManagedTables(plan.KindSource) {
+		if q.find(name) == nil {
+			return &Error{Code: "0A000", Message: "this query must run on the cluster, which does not have " + name, Hint: "query the system catalog separately"}
+		}
 	}
+	if err := q.ask(KindRun, Run{p, params}, new(any)); err != nil {
+		return err
+	}
+	if p, err = q.compileText(ctx, "FROM result", func(string) string { return resultFile }, "-"); err != nil {
+		return err
+	}
+	return q.run(ctx, p, nil, nil)
+}
+
+func (q *query) run(ctx context.Context, p *plan.Plan, params, inputs map[string]string) error {
+	rows, err := q.sendColumns(p)
+	if err != nil {
+		return err
+	}
+	def := arrow.Def
+	def.Columns = rows
 	program := stock.Program()
-	program.Formats = append([]*format.Def{{Name: arrow.Def.Name, Columns: rows}}, program.Formats...)
+	program.Formats = append([]*format.Def{&def}, program.Formats...)
 	_, err = local.Run(ctx, p, q.Dir, params, program, local.Options{
 		Log: slog.New(slog.DiscardHandler), Memory: q.Memory / 4, TempDir: q.Dir, Inputs: inputs, Stdout: q.out, DirectStdout: true,
 	})
 	return err
-}
-
-// inputs returns a pattern for the files of each source. It is relative, because the directory's path may contain wildcards.
-func (q *query) inputs(p *plan.Plan) (map[string]string, error) {
-	inputs := map[string]string{}
-	for _, b := range p.Blocks {
-		if b.Kind != plan.KindSource {
-			continue
-		}
-		name := b.ManagedTable()
-		if name == "" {
-			return nil, errs.E(errs.Internal, "", "the source %s is not a table", b.Name)
-		}
-		if _, err := os.Stat(q.FilesDir(name)); errors.Is(err, os.ErrNotExist) && q.find(name) == nil {
-			if err := q.writeRelation(name); err != nil {
-				return nil, err
-			}
-		}
-		inputs[b.Name] = filepath.Join(filepath.Base(q.FilesDir(name)), "*.parquet")
-	}
-	return inputs, nil
 }
 
 // Parameter implements sql.Server.

@@ -28,7 +28,7 @@ func answer(t *testing.T, text string, params ...string) string {
 	session := pgcatalog.Session{Database: "dev", User: "o'neil", SearchPath: []string{"none", "public", "shop"}, Settings: map[string]string{"timezone": "UTC"}}
 	q := newQuery(&Request{Session: session, Text: text, Params: params, Dir: dir, Memory: 1 << 30}, json.NewDecoder(bytes.NewReader(listing)), &out)
 	if err := q.execute(t.Context()); err != nil {
-		e := errorOf(err)
+		e := RunError(err)
 		return fmt.Sprintf("%s at %d", e.Code, e.Position)
 	}
 	var lines []string
@@ -95,7 +95,7 @@ func TestParameters(t *testing.T) {
 	if got, want := answer(t, query, params...), "a|b;11|integer;12|integer"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	p, err := newQuery(&Request{Text: query, Params: params, Dir: t.TempDir()}, nil, nil).compile(t.Context())
+	p, err := newQuery(&Request{Text: query, Params: params, Dir: t.TempDir()}, nil, nil).compile(t.Context(), "-")
 	if err != nil || !slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Step != nil && b.Step.Kind == plan.StepLimit }) {
 		t.Errorf("the plan has no limit step, which would end a scan early (%v)", err)
 	}
