@@ -80,6 +80,39 @@ class ShopTest(unittest.TestCase):
         catalog = json.loads(Path("target/catalog.json").read_text())
         self.assertEqual(catalog["nodes"]["seed.shop.regions"]["columns"]["tax"]["type"], "DECIMAL(4,3)")
 
+    def test_microbatch_replaces_only_its_partition(self) -> None:
+        def build(config: str, query: str, *args: str) -> str:
+            microbatch = (
+                "materialized='incremental', incremental_strategy='microbatch', event_time='AT', begin='2026-03-01'"
+            )
+            Path("models/batches.sql").write_text(f"{{{{ config({microbatch}, {config}) }}}} {query}")
+            return self.dbt("run", "--select=batches", *args)
+
+        def is_partitioned() -> bool:
+            return self.session.tables()["shop", "batches"].is_partitioned
+
+        def expect(*numbers: tuple[int | None, ...]) -> None:
+            found = self.session.query("select * exclude (at) from shop.batches order by at").to_pylist()
+            self.assertEqual([tuple(row.values()) for row in found], list(numbers))
+
+        select = "select timestamptz '{{ model.batch.event_time_start if model.batch }}' as at, "
+        second_day = "--event-time-start=2026-03-02", "--event-time-end=2026-03-03"
+        daily = "batch_size='day', on_schema_change='append_new_columns'"
+        self.assertEqual(build(daily, select + "1 as n", *THREE_DAYS), "")
+        self.assertTrue(is_partitioned())
+        self.assertEqual(build(daily, select + "2 as n, 7 as added", *second_day), "")
+        expect((1, None), (2, 7), (1, None))
+        self.assertEqual(build(daily, select + "3 as n where false", *second_day), "")
+        expect((1, None), (1, None))
+        self.assertNotEqual(build(daily, "select timestamptz '2027-01-01' as at, 4 as n", *second_day), "")
+        expect((1, None), (1, None))
+
+        two_hours = "--event-time-start=2026-03-01 22:00:00", "--event-time-end=2026-03-02"
+        for unit, times, count in ("hour", two_hours, 2), ("year", THREE_DAYS, 1), ("month", THREE_DAYS, 1):
+            self.assertEqual(build(f"batch_size='{unit}'", select + "5 as n", "--full-refresh", *times), "")
+            self.assertEqual(is_partitioned(), unit != "year")
+            expect(*[(5,)] * count)
+
     def test_views(self) -> None:
         def build(materialized: str, hook: str = "") -> str:
             config = f"config(materialized='{materialized}', post_hook='{hook}')"

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 import agate
@@ -94,8 +95,8 @@ class RuninkAdapter(BaseAdapter):
     def list_relations_without_caching(self, schema_relation: BaseRelation) -> list[BaseRelation]:
         kinds = {False: RelationType.Table, True: RelationType.View}
         return [
-            self.Relation.create(schema_relation.database, schema_relation.schema, name, type=kinds[is_view])
-            for (schema, name), is_view in self._session.tables().items()
+            self.Relation.create(schema_relation.database, schema_relation.schema, name, type=kinds[table.is_view])
+            for (schema, name), table in self._session.tables().items()
             if schema == _key_of(schema_relation)[0]
         ]
 
@@ -140,6 +141,20 @@ class RuninkAdapter(BaseAdapter):
                 for index, column in enumerate(self.get_columns_in_relation(table), 1):
                     rows.append(dict(zip(names, (*owner, column.name, index, column.dtype, None), strict=True)))
         return self._catalog_filter_table(table_from_data_flat(rows, names), used_schemas)
+
+    @available
+    def is_partitioned(self, relation: BaseRelation) -> bool:
+        table = self._session.tables().get(_key_of(relation))
+        return table is not None and table.is_partitioned
+
+    @available
+    def overwrite_batch(self, relation: BaseRelation, sql: str, column: str, unit: str, begin: str, start: str) -> str:
+        """Replaces the partition that has the time start with the rows of a query, and returns the query."""
+        partition = _partition_at(start, unit)
+        self._session.overwrite(
+            _name_of(relation), sql, column, unit, min(_partition_at(begin, unit), partition), partition
+        )
+        return sql
 
     @available
     def load_seed(self, relation: BaseRelation, seed: agate.Table, types: Mapping[str, str]) -> str:
@@ -188,6 +203,11 @@ def _key_of(relation: BaseRelation) -> tuple[str, str]:
 
 def _name_of(relation: BaseRelation) -> str:
     return ".".join(_key_of(relation))
+
+
+def _partition_at(time: str, unit: str) -> str:
+    layouts = {"hour": "%Y-%m-%dT%H", "day": "%Y-%m-%d", "month": "%Y-%m"}
+    return datetime.fromisoformat(time).strftime(layouts[unit])
 
 
 def _text_of(value: object) -> str:

@@ -9,11 +9,17 @@ import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 import pyarrow as pa
 from dbt_common.exceptions import DbtDatabaseError
 
 DEFAULT_SCHEMA = "public"
+
+
+class Table(NamedTuple):
+    is_view: bool
+    is_partitioned: bool
 
 
 class Session:
@@ -39,25 +45,34 @@ class Session:
     def write(self, table: str, sql: str, mode: str, inputs: Mapping[str, pa.Table] | None = None) -> None:
         self._sql(sql, inputs or self.temporary, f"--out=table://{table}", f"--out-key=mode={mode}")
 
+    def overwrite(self, table: str, sql: str, column: str, unit: str, since: str, partition: str) -> None:
+        sink = f"--out=table://{table}", "--out-key=mode=overwrite", f"--out-key=time={column}"
+        self._sql(
+            sql, self.temporary, *sink, f"--partitioned=by={unit},since={since}", f"--param=partition={partition}"
+        )
+
     def put_view(self, view: str, sql: str) -> None:
         with _query_file(sql) as query:
             flags = f"--view={query}", f"--dialect={self._dialect}"
             self._call("table", "put", view, *flags, *(self._cluster_flags if self._herd else ["--local"]))
 
-    def tables(self) -> dict[tuple[str, str], bool]:
-        """Returns, by schema and name, whether each table is a view."""
+    def tables(self) -> dict[tuple[str, str], Table]:
+        """Returns the tables by schema and name."""
         if self._herd:
             listing = json.loads(self._call("table", "list", "--output=json", *self._cluster_flags))
             described = {table["name"]: table for table in listing.get("tables", [])}
         else:
             links = self._local_path("").glob("[!.]*")
             described = {link.name: json.loads((link / ".table.json").read_bytes()) for link in links}
-        is_view = {}
+        tables = {}
         for full_name, table in described.items():
             schema, _, name = full_name.rpartition(".")
             definition = table.get("definition")
-            is_view[schema or DEFAULT_SCHEMA, name] = definition is not None and not definition.get("uri")
-        return is_view
+            tables[schema or DEFAULT_SCHEMA, name] = Table(
+                is_view=definition is not None and not definition.get("uri"),
+                is_partitioned=bool(table.get("partition_by") or table.get("layout")),
+            )
+        return tables
 
     def drop(self, table: str) -> None:
         if self._herd:

@@ -1,15 +1,39 @@
 {% materialization incremental, adapter='runink' %}
   {% call runink_build() %}
-    {% call statement('main') -%}
-      {%- if load_cached_relation(this) is none or should_full_refresh() -%}
-        {{ create_table_as(false, this, sql) }}
-      {%- else -%}
-        {{ runink_increment(this.render(), sql) }}
-      {%- endif -%}
-    {%- endcall %}
+    {% set exists = load_cached_relation(this) is not none %}
+    {% set is_new, is_partitioned = not exists or should_full_refresh(), exists and adapter.is_partitioned(this) %}
+    {% set overwrites = runink_can_overwrite() and (is_new or is_partitioned) %}
+    {#- No write changes whether a table is partitioned, or removes all its partitions. -#}
+    {% if exists and is_new and (overwrites or is_partitioned) %}{% do adapter.drop_relation(this) %}{% endif %}
+    {% if overwrites %}
+      {% call noop_statement('main', 'OK') %}{{ runink_overwrite(sql, is_new) }}{% endcall %}
+    {% else %}
+      {% call statement('main') -%}
+        {{ create_table_as(false, this, sql) if is_new else runink_increment(this.render(), sql) }}
+      {%- endcall %}
+    {% endif %}
   {% endcall %}
   {% do return(runink_built()) %}
 {% endmaterialization %}
+
+{% macro runink_can_overwrite() %}
+  {% set has_predicates = config.get('predicates') or config.get('incremental_predicates') %}
+  {% do return(runink_strategy() == 'microbatch' and model.config.batch_size != 'year' and not has_predicates) %}
+{% endmacro %}
+
+{% macro runink_overwrite(sql, is_new) -%}
+  {%- if config.get('contract', {}).enforced %}{% do get_assert_columns_equivalent(sql) %}{% endif -%}
+  {%- set new = adapter.get_column_schema_from_query(sql) -%}
+  {%- set columns = new if is_new else runink_columns_after_change(adapter.get_columns_in_relation(this), new) -%}
+  {%- set time = config.get('event_time').strip('"') -%}
+  {%- set named = [] -%}
+  {%- for column in columns if column.name | lower == time | lower %}{% do named.append(column.name) %}{% endfor -%}
+  {%- set new_rows -%}
+    select {{ runink_cast(new, columns) }} from ({{ sql }}
+    )
+  {%- endset -%}
+  {{ adapter.overwrite_batch(this, new_rows, named | first or time, model.config.batch_size | string, model.config.begin | string, model.batch.event_time_start | string) }}
+{%- endmacro %}
 
 {#- Only an append adds a file. Any other change writes the whole table, and fails if another run has written it meanwhile. -#}
 {% macro runink_increment(table, sql) -%}
