@@ -97,3 +97,14 @@ func TestWorkersGoBeforePreemption(t *testing.T) {
 		t.Errorf("stops the workers %v and preempts %v; want one worker and no run", pool.Stop, q.Preemptions())
 	}
 }
+
+func TestNewWorkersPreferTheNodesThatHoldTheInput(t *testing.T) {
+	st := NewState()
+	for _, name := range []string{"a", "b", "c", "d"} {
+		st.SetNode(Node{Name: name, Capacity: Resources{MilliCPU: 1000}})
+	}
+	pool := &Pool{Run: "r", Herd: "h", Slice: Slice{Needs: Resources{MilliCPU: 1000}, Prefer: []string{"d", "gone", "b"}}, Want: 2, Avoid: map[string]bool{}}
+	if NewQueue().Balance(st, []*Pool{pool}, nil); !slices.Equal(slices.Sorted(slices.Values(pool.Add)), []string{"b", "d"}) {
+		t.Errorf("adds workers on %v, want b and d", pool.Add)
+	}
+}

@@ -203,6 +203,15 @@ func TestPythonSpellingsInAnAsyncStep(t *testing.T) {
 		`3,"{""last"":true,""a"":""[False, None, 'True', -0.5, 2.0]""}"`)
 }
 
+func TestStepTakesWholeGroups(t *testing.T) {
+	usePython(t)
+	f := newFolder(t)
+	f.writeNumbers(50_000)
+	f.writeStep("return [len(g) * 10 + g[-1]['half'] % 10 for g in rows['n'].to_pylist()]")
+	const groups = "@step(\"sql\")\n\"\"\"\nSELECT n % 2 AS k, list({half: n // 2} ORDER BY n) AS n FROM \"in\" GROUP BY k ORDER BY k\n\"\"\"\n\n"
+	f.expect("@language(\"0.5\")\nScenario: Groups\n\n"+pipelineOf(groups+pythonStep("")+"\n\n"+`@step("select", fields=[k, x])`), "k,x\n0,250009\n1,250009\n")
+}
+
 func TestBinaryColumns(t *testing.T) {
 	usePython(t)
 	const property = "{name: %s, logicalType: string, customProperties: [{property: runinkStored, value: %s}]}"

@@ -94,6 +94,18 @@ func (l *eventLake) awaitPeople(ctx context.Context, id string) *v1.Run {
 	return run
 }
 
+func (l *eventLake) checkTasksReadTheTable(ctx context.Context) {
+	l.t.Helper()
+	file := l.write("copy.dsl", "@affinity(label=\"worker=true\")\nFeature: Copy\n\n"+`@source("table://people", on_error=fail)`+"\n\n"+`@sink("file://copy.csv", on_error=fail)`+"\n")
+	id := strings.TrimSpace(l.mustRun("run", file, "--herd", "sales", "--task-size", "16Ki"))
+	if run := l.awaitEnd(ctx, id, "succeeded"); stageNamed(run, "read people").GetTasks() < 2 || len(l.slicesWithRole(run, "worker")) == 0 {
+		l.t.Errorf("want workers, and several tasks that read the table:\n%s", l.describeRun(id))
+	}
+	target := filepath.Join(l.t.TempDir(), "copy.csv")
+	l.mustRun("artifact", "get", id+"/copy", "-o", target)
+	l.checkPeople(duckdb.Quote(target), "true")
+}
+
 // Tasks encode large outputs, and stream them to either kind of artifact store. Downloads, previews,
 // masks, erasure and publishers then treat them like any other part.
 //
@@ -104,6 +116,7 @@ func TestTasksWriteArtifacts(t *testing.T) {
 	l := newEventLake(ctx, t)
 	id := l.submitPeople(0)
 	l.awaitPeople(ctx, id)
+	l.checkTasksReadTheTable(ctx)
 	viewer, runner := l.newReader("viewer", l.c.Nodes[0]), l.newReader("runner", l.c.Nodes[0])
 	for _, sink := range []string{"binary", "text", "many", "published"} {
 		page := "/ui/runs/" + id + "/outputs/" + sink
