@@ -98,7 +98,7 @@ func Run(ctx context.Context, p *plan.Plan, dir string, params map[string]string
 		return nil, err
 	}
 	if opt.Memory == 0 {
-		opt.Memory = machineMemory() / 2 / int64(len(p.Slices))
+		opt.Memory = memoryOfEachSlice(p)
 	}
 	if opt.RunSlice == nil {
 		p = p.WithoutOptionalStaging()

@@ -8,6 +8,8 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+
+	"github.com/runink/runink/internal/plan"
 )
 
 // machineMemory returns the number of bytes that this process may use: the minimum of GOMEMLIMIT, the limits of its
@@ -52,4 +54,15 @@ func parseIntOr(text string, fallback int64) int64 {
 		return n
 	}
 	return fallback
+}
+
+// memoryOfEachSlice divides half of the process's memory. Auxiliary slices get none, because a local run has none.
+func memoryOfEachSlice(p *plan.Plan) int64 {
+	var sharing int64
+	for i := range p.Slices {
+		if !p.Slices[i].IsAuxiliary() {
+			sharing++
+		}
+	}
+	return machineMemory() / 2 / max(sharing, 1)
 }

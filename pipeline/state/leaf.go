@@ -7,13 +7,13 @@ import (
 )
 
 // leafSize is the number of bytes above which a leaf is split.
-const leafSize = 8 << 10
+const leafSize = pageSize
 
 // leaf holds the entries of a Tree from the key low up to the next leaf's. Only its content is ever spilled.
 type leaf struct {
 	low     string
-	id      uint64
 	content *leafContent // nil while it is spilled
+	slot    leafSlot
 }
 
 type leafContent struct {
@@ -23,7 +23,7 @@ type leafContent struct {
 	used, dirty bool
 }
 
-// Entry is a key of a Tree with its value. The slices are valid until the tree is modified.
+// Entry is a key of a Tree with its value. Key stays valid, and Value until the tree is modified.
 type Entry struct {
 	Key, Value []byte
 	Group      int
@@ -42,6 +42,11 @@ func entryAt(data []byte) Entry {
 }
 
 func (c *leafContent) entry(i int) Entry { return entryAt(c.data[c.offsets[i]:]) }
+
+func (c *leafContent) sizeAt(offset uint32) int {
+	le := binary.LittleEndian
+	return entryHeaderSize + int(le.Uint32(c.data[offset:])) + int(le.Uint32(c.data[offset+4:]))
+}
 
 func (c *leafContent) key(i int) []byte {
 	data := c.data[c.offsets[i]:]
@@ -86,28 +91,35 @@ func (c *leafContent) copyOf(from, to, spare int) *leafContent {
 	out := &leafContent{offsets: make([]uint32, to-from, (to-from)*3/2), used: true, dirty: true}
 	for i := from; i < to; i++ {
 		out.offsets[i-from] = uint32(out.live)
-		out.live += c.entry(i).size()
+		out.live += c.sizeAt(c.offsets[i])
 	}
-	out.data = slices.Grow(out.data, out.live+spare)
-	for i := from; i < to; i++ {
-		out.data = append(out.data, c.data[c.offsets[i]:][:c.entry(i).size()]...)
-	}
+	out.data = c.appendEntries(slices.Grow(out.data, out.live+spare), from, to)
 	return out
+}
+
+// appendEntries appends the entries [from, to) in key order. Most of them are adjacent, and are copied together.
+func (c *leafContent) appendEntries(dst []byte, from, to int) []byte {
+	var start, end uint32
+	for _, offset := range c.offsets[from:to] {
+		if offset != end {
+			dst, start = append(dst, c.data[start:end]...), offset
+		}
+		end = offset + uint32(c.sizeAt(offset))
+	}
+	return append(dst, c.data[start:end]...)
 }
 
 // leafCache keeps the contents of a tree's leaves within a memory limit. It spills those that were not recently used
 // (the clock algorithm). It never reuses their memory, so a scan may go on reading a leaf that has been spilled.
 type leafCache struct {
-	spilled       *Table // by leaf id
+	spilled       leafFile
 	queue         []*leaf
 	memory, limit int64
 	loan          loan
-	leaves        uint64
 }
 
 func (p *leafCache) newLeaf(low string, c *leafContent) *leaf {
-	p.leaves++
-	l := &leaf{low: low, id: p.leaves}
+	l := &leaf{low: low}
 	p.admit(l, c)
 	return l
 }
@@ -120,12 +132,6 @@ func (p *leafCache) admit(l *leaf, c *leafContent) {
 	l.content, p.queue, p.memory = c, append(p.queue, l), p.memory+c.memory()
 }
 
-func (p *leafCache) seek(l *leaf) {
-	var id [8]byte
-	binary.LittleEndian.PutUint64(id[:], l.id)
-	p.spilled.Find(id[:])
-}
-
 // load returns a leaf's content, which stays in memory until the next call.
 func (p *leafCache) load(l *leaf) *leafContent {
 	for p.memory > p.limit+p.loan.size && len(p.queue) > 1 {
@@ -134,12 +140,7 @@ func (p *leafCache) load(l *leaf) *leafContent {
 		}
 	}
 	if l.content == nil {
-		p.seek(l)
-		c := &leafContent{data: p.spilled.Value(make([]byte, 0, p.spilled.ValueLen()+leafSize/16))}
-		for ; c.live < len(c.data); c.live += entryAt(c.data[c.live:]).size() {
-			c.offsets = append(c.offsets, uint32(c.live))
-		}
-		p.admit(l, c)
+		p.admit(l, p.spilled.read(l.slot))
 	}
 	l.content.used = true
 	return l.content
@@ -153,9 +154,7 @@ func (p *leafCache) evictOne(keep *leaf) {
 		c.used, p.queue = false, append(p.queue, l)
 	default:
 		if c.dirty {
-			p.spilled.Compact()
-			p.seek(l)
-			p.spilled.Set(0, c.copyOf(0, len(c.offsets), 0).data, Never)
+			l.slot = p.spilled.write(l.slot, c)
 		}
 		l.content, p.memory = nil, p.memory-c.memory()
 	}
@@ -165,6 +164,5 @@ func (p *leafCache) evictOne(keep *leaf) {
 func (p *leafCache) drop(l *leaf) {
 	p.memory -= l.content.memory()
 	l.content = nil
-	p.seek(l)
-	p.spilled.Remove()
+	p.spilled.release(l.slot)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Tree maps keys to values in key order. It is a B+ tree of three levels whose leaves spill to disk. The upper levels
-// stay in memory, and take about one percent of the size of the entries.
+// stay in memory, and take about two percent of the size of the entries.
 //
 // Like a Table, it has a cursor and must be used under Catch. It journals every modification for the next segment,
 // so callers should modify a key only about once per checkpoint.
@@ -36,7 +36,7 @@ const maxBranch = 1024
 
 // NewTree is like New for a Tree.
 func NewTree(disk scratch.Space, memory int64, trackChanges bool) *Tree {
-	t := &Tree{cache: leafCache{limit: max(memory*7/8, 4*leafSize)}}
+	t := &Tree{cache: leafCache{limit: max(memory*7/8, 8*leafSize)}}
 	if disk == nil {
 		t.cache.limit = math.MaxInt64
 	}
@@ -49,23 +49,23 @@ func NewTree(disk scratch.Space, memory int64, trackChanges bool) *Tree {
 
 func (t *Tree) reset(disk scratch.Space) {
 	t.cache.loan.repay()
-	t.cache = leafCache{limit: t.cache.limit, loan: t.cache.loan, spilled: New(disk, min(t.cache.limit/16, 8<<20), false)}
+	t.cache = leafCache{limit: t.cache.limit, loan: t.cache.loan, spilled: leafFile{disk: disk}}
 	t.branches, t.branch, t.slot, t.count, t.size = [][]*leaf{{t.cache.newLeaf("", &leafContent{})}}, 0, 0, 0, 0
 }
 
 // Clear empties a tree that does not track changes.
 func (t *Tree) Clear() {
-	must(t.cache.spilled.Close())
-	t.reset(t.cache.spilled.pool.disk)
+	must(t.cache.spilled.close())
+	t.reset(t.cache.spilled.disk)
 }
 
 // Close releases the tree's disk space and borrowed memory.
 func (t *Tree) Close() error {
 	t.cache.loan.repay()
 	if t.journal == nil {
-		return t.cache.spilled.Close()
+		return t.cache.spilled.close()
 	}
-	return errors.Join(t.cache.spilled.Close(), t.journal.Close())
+	return errors.Join(t.cache.spilled.close(), t.journal.Close())
 }
 
 // Len implements Store.
@@ -75,10 +75,7 @@ func (t *Tree) Len() int64 { return t.count }
 func (t *Tree) Size() int64 { return t.size }
 
 // Usage implements Store.
-func (t *Tree) Usage() (memory, disk int64) {
-	memory, disk = t.cache.spilled.Usage()
-	return memory + t.cache.memory, disk
-}
+func (t *Tree) Usage() (memory, disk int64) { return t.cache.memory, t.cache.spilled.end }
 
 // Changed implements Store.
 func (t *Tree) Changed() bool { return t.journalLen > 0 }

@@ -100,12 +100,24 @@ func (x *incrementalJoin) versionOf(change state.Entry) version {
 	return version{change.Key, change.Group, before, max(before+changelog.Count(change.Value), 0)}
 }
 
+// takeChange is like versionOf, but also stores the change if it needs no number of matches. In a large state, finding
+// the row a second time would cost as much as all other work. No later visit reads the row from the state.
+func (x *incrementalJoin) takeChange(s *storedSide, change state.Entry) (version, error) {
+	if s.matches != nil {
+		return x.versionOf(change), nil
+	}
+	before, after, err := s.Commit(change)
+	return version{change.Key, change.Group, before, after}, err
+}
+
 // visitPairs visits the pairs of a changed row. A pair of two changed rows is visited from the left.
-func (x *incrementalJoin) visitPairs(input int, change state.Entry, out operator.Output) error {
+func (x *incrementalJoin) visitPairs(input int, change state.Entry, out operator.Output) (err error) {
 	var pair [2]version
+	if pair[input], err = x.takeChange(&x.sides[input], change); err != nil {
+		return err
+	}
 	other := &x.sides[1-input]
 	key, otherChanged := other.KeyOf(change.Key), false
-	pair[input] = x.versionOf(change)
 	for e := range other.Pending.Scan(key) {
 		if otherChanged = true; input == 1 {
 			break
@@ -195,12 +207,11 @@ func (x *incrementalJoin) matchingPairs(left *vector.Batch, out operator.Output)
 	return x.scope.ValidRows(rows), nil
 }
 
-// commit stores the changes of one side, and emits the changes of the rows that appear without a partner.
+// commit stores the changes of a side that counts matches, and emits the changes of the rows that appear without a partner.
 func (x *incrementalJoin) commit(input int, out operator.Output) error {
 	s := &x.sides[input]
 	if s.matches == nil {
-		_, err := s.CommitKey(nil)
-		return err
+		return nil
 	}
 	emitter := s.NewEmitter(func(b *vector.Batch, out operator.Output) error { return x.emitAlone(input, b, out) }, out)
 	for e := range s.Pending.Scan(nil) {
