@@ -124,7 +124,7 @@ func TestPostgresServer(t *testing.T) {
 		"sieve": testRejectedRows, "sieve_order": testForwardReferences, "sieve_many": testTooManyRejectedRows, "sieve_killed": testRejectedRowsKilled, "local": testLocal, "failing_run": testFailingRun, "read_on": testReadAfterSample, "known_types": testKnownTypes,
 		"late_rows": testLateRows, "standby": testStandby, "declared": testDeclaredTypes, "cascade": testCascade, "identity": testIdentity, "private": testMutualTLS,
 		"series": testSeries, "series_killed": testSeriesKilled, "at_least_once": testAtLeastOnce, "deletes": testDeletes, "relations": testRelations,
-		"divided": testDivided, "overwrite": testOverwrite, "read_range": testReadRange, "params": testParams,
+		"divided": testDivided, "overwrite": testOverwrite, "read_range": testReadRange, "params": testParams, "estimates": testEstimates,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newSchema(t, server, name)) })
 	}

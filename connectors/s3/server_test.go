@@ -120,6 +120,7 @@ func TestServer(t *testing.T) {
 	t.Run("names", func(t *testing.T) { testNames(t, newBucket(t, server, "names")) })
 	t.Run("pages", func(t *testing.T) { testPages(t, newBucket(t, server, "pages")) })
 	t.Run("tables", func(t *testing.T) { testTables(t, newBucket(t, server, "tables")) })
+	t.Run("estimates", func(t *testing.T) { testEstimates(t, newBucket(t, server, "estimates")) })
 	t.Run("private", func(t *testing.T) { testMutualTLS(t, newBucket(t, server, "private")) })
 	t.Run("dialects", func(t *testing.T) { testDialects(t, newBucket(t, server, "dialects")) })
 	t.Run("ranges", func(t *testing.T) { testRanges(t, newBucket(t, server, "ranges")) })

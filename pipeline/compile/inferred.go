@@ -71,6 +71,11 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 			err := t.Complete(nil, nil, b.FileOptions())
 			return s.schemaFromConnector(b, &sample, t, err, fail)
 		}
+		if s.hasQuery && s.Stream == nil {
+			if b.Sample, err = sample.Keep(); err != nil {
+				return fail("it cannot be sampled: "+err.Error(), "add a contract")
+			}
+		}
 		t, err := infer.FilesWithKnownColumns(sample.Files(), b.Format, b.FileOptions(), sample.Columns)
 		if err == nil {
 			b.EstimatedRows = extrapolateRows(t, &sample)

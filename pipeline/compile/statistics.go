@@ -24,6 +24,8 @@ func (s *scenario) statistics(b *graph.Block) logical.Statistics {
 		return rules.StatisticsOf(steps.Rel, steps.Columns)
 	case b.Listing != nil:
 		return stats.NewTable(s.ctx, b.Block, b.OutSchema.Schema, b.Listing)
+	case b.Sample != nil && formats.Find(b.Format) != nil:
+		return stats.NewSampled(s.ctx, b.Block, b.OutSchema.Schema, b.Sample, b.EstimatedRows)
 	}
 	if path, local := s.sourcePath(b); local && formats.Find(b.Format) != nil {
 		if files, err := s.sourceFiles(b, path); err == nil { // A source with a contract may have no files yet.

@@ -39,7 +39,9 @@ type Sample struct {
 	// Types holds the columns exactly as the connector reported them.
 	Types []connector.Column
 
-	dir string // directory that contains ExtraFiles
+	dir         string     // directory that contains ExtraFiles
+	originals   []KeptFile // describes each of Files
+	sourceBytes int64
 	// Empty is true if a followed source has no rows yet. Every entry in Columns then has a type.
 	Empty bool
 }
@@ -109,6 +111,7 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 	}
 	first := l.Splits[0]
 	s = Sample{File: f.Name(), MiddleOmitted: opts.skipsMiddle(l, first), HasUnsampledFiles: len(l.Splits) > 1}
+	s.originals, s.sourceBytes = []KeptFile{{Name: first.Name, MiddleOmitted: s.MiddleOmitted}}, sourceBytes(l.Splits)
 	for _, split := range l.Splits {
 		s.Names = append(s.Names, split.Name)
 	}

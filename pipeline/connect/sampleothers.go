@@ -65,6 +65,7 @@ func (s *Sample) sampleOthers(ctx context.Context, c *Client, l connector.Listin
 			return err
 		}
 		s.ExtraFiles = append(s.ExtraFiles, name)
+		s.originals = append(s.originals, KeptFile{Name: split.Name, MiddleOmitted: splitOpts.skipsMiddle(l, split)})
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/sdk/connector"
@@ -59,10 +60,11 @@ type Block struct {
 	Gathers                          bool             // sink: see connector.Facts
 	FromFields                       map[string][]Ref // lineage of the output fields; a missing entry means unknown
 
-	EstimatedRows      float64  // source: 0 if unknown
-	BadOptions         bool     // source: an option is invalid and has been reported, so its files would be misread
-	NumericTextColumns []string // source without a contract: text columns whose sampled values are all numbers
-	FallbackColumns    []string // source without a contract: see infer.Table.FallbackColumns
+	EstimatedRows      float64             // source: 0 if unknown
+	Sample             *connect.KeptSample // source: nil unless a batch query may need its statistics
+	BadOptions         bool                // source: an option is invalid and has been reported, so its files would be misread
+	NumericTextColumns []string            // source without a contract: text columns whose sampled values are all numbers
+	FallbackColumns    []string            // source without a contract: see infer.Table.FallbackColumns
 	// InferredJSONColumns lists the columns of a source that are or contain JSON because of their sampled values.
 	InferredJSONColumns []string
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/formats"
@@ -24,18 +25,25 @@ const (
 	maxParts   = 32
 )
 
+// errOnlyFooter means that a file's statistics are available, but not its rows.
+var errOnlyFooter = errors.New("only the footer was sampled")
+
 // file is one file of a source.
 type file struct {
 	source *Source
 	path   string
 	footer format.Footer
 	listed *connector.DataFile // set for a table
+	kept   *connect.KeptFile   // set for another source of a connector
 }
 
 func (f *file) format() *format.Def { return formats.Find(f.source.plan.Blocks[0].Format) }
 
 // withFile calls use with the open file. It does not open a pipe, whose rows the run would then miss.
-func (f *file) withFile(use func(in *os.File, size int64) error) error {
+func (f *file) withFile(use func(in io.ReaderAt, size int64) error) error {
+	if f.kept != nil {
+		return use(f.kept.Data, f.kept.Size)
+	}
 	info, err := os.Stat(f.path)
 	if err != nil {
 		return err
@@ -51,7 +59,7 @@ func (f *file) withFile(use func(in *os.File, size int64) error) error {
 }
 
 func (f *file) countRows() (rows float64, err error) {
-	err = f.withFile(func(in *os.File, size int64) error {
+	err = f.withFile(func(in io.ReaderAt, size int64) error {
 		if columnar := f.format().Columns; columnar != nil {
 			t, err := columnar.Inspect(in, size, format.SchemaOnly)
 			if err == nil {
@@ -69,9 +77,13 @@ func (f *file) countRows() (rows float64, err error) {
 // readText passes the first rows of a text file, and their size, to visit.
 func (f *file) readText(used []bool, visit func(b *vector.Batch, bytes int)) (err error) {
 	s := f.source
+	var from files.Source = &files.FileSource{Path: f.path, Dir: s.dir}
+	if f.kept != nil {
+		from = keptSource{f.kept}
+	}
 	in, err := files.NewInput(files.InputConfig{
 		Slice: &planner.Slice{Plan: s.plan, Slice: new(plan.Slice)}, Block: &planner.Block{Block: &s.plan.Blocks[0], Fields: s.fields, Use: used},
-		Source: &files.FileSource{Path: f.path, Dir: s.dir}, Format: f.format(), Workers: 1, Names: &files.NameTable{}, Layouts: &files.LayoutTable{},
+		Source: from, Format: f.format(), Workers: 1, Names: &files.NameTable{}, Layouts: &files.LayoutTable{},
 	})
 	if err != nil {
 		return err
@@ -104,16 +116,19 @@ func ignoreEOF(err error) error {
 func (f *file) readColumns(used []bool, skip func(*vector.Bounds) bool, use func(format.ColumnReader) error) error {
 	s, columnar := f.source, f.format().Columns
 	src := format.SourceOf(s.plan, &s.plan.Blocks[0])
-	if f.listed != nil {
+	switch {
+	case f.listed != nil:
 		src = src.ForTableFile(s.listing.Table, f.listed)
-	} else {
+	case f.kept != nil:
+		src = src.ForFile(f.path)
+	default:
 		src = src.ForFile(files.RelativeTo(s.dir, f.path))
 	}
 	src.Footer = &f.footer
 	for i := range src.Columns {
 		src.Columns[i].Unused = !used[i]
 	}
-	return f.withFile(func(in *os.File, size int64) error {
+	return f.withFile(func(in io.ReaderAt, size int64) error {
 		r, err := columnar.Open(src, in, size)
 		if err != nil {
 			return err
@@ -143,7 +158,7 @@ func (f *file) eachRowGroup(used []bool, visit func(*vector.Bounds)) error {
 // excludes may be nil. rowsIfSmall replaces sampleRows for a file with one row group.
 func (f *file) sample(used []bool, excludes func(*vector.Bounds) bool, rowsIfSmall int, visit func(*vector.Batch)) (share float64, _ error) {
 	if f.format().Columns == nil {
-		return 1, f.withFile(func(*os.File, int64) error {
+		return 1, f.withFile(func(io.ReaderAt, int64) error {
 			return f.readText(used, func(b *vector.Batch, _ int) { visit(b) })
 		})
 	}
@@ -162,6 +177,9 @@ func (f *file) sample(used []bool, excludes func(*vector.Bounds) bool, rowsIfSma
 	})
 	if err != nil || groups > 0 && len(candidates) == 0 {
 		return 0, err
+	}
+	if f.kept != nil && f.kept.MiddleOmitted {
+		return 1 - excluded/max(all, 1), errOnlyFooter
 	}
 	toSkip := 0
 	if groups > 0 {

@@ -1,5 +1,5 @@
 // Package stats estimates the size of a source, the number of distinct values in its columns, and the selectivity of
-// conditions. It uses the statistics in the source's local files and a small sample of their rows.
+// conditions. It uses the statistics in the source's files and a small sample of their rows.
 //
 // Nothing is read until an estimate needs it, and the same files always give the same estimates. A file that cannot be
 // read gives no estimate. Its error is left to the run, which reports it with its position.
@@ -7,6 +7,7 @@ package stats
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -66,7 +67,7 @@ func (s *Source) Rows() (_ float64, known bool) {
 		total += rows
 	}
 	s.rows = total * s.scale
-	return s.rows, len(s.files) > 0
+	return s.rows, s.scale > 0
 }
 
 // Distinct implements logical.Statistics.
@@ -174,7 +175,10 @@ func (s *Source) share(n *expr.Node, fields []plan.Field, used []bool) (_ float6
 		share, err := f.sample(used, compiler.Excludes(n, true), math.MaxInt, func(b *vector.Batch) {
 			sampled, matched = sampled+float64(b.Len), matched+float64(len(test(&scope, scope.Begin(b))))
 		})
-		if err != nil {
+		switch {
+		case errors.Is(err, errOnlyFooter) && share < 1: // The row groups that are left give an upper bound.
+			sampled, matched = 1, 1
+		case err != nil:
 			return 0, false
 		}
 		total, tested = total+share*max(matched, 0.5)/max(sampled, 1), tested+1 // A rare value may be missing from the sample.
