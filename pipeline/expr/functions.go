@@ -37,6 +37,8 @@ type Form struct {
 	Wide any
 	// AcceptsInfinity is false if the engine must keep infinite times from Call.
 	AcceptsInfinity bool
+	// ByDay is true if Call maps a time to an integer that depends only on its day in UTC.
+	ByDay bool
 }
 
 // Name returns the function's name.
@@ -162,12 +164,12 @@ var functions = []Function{
 	{groupNumber, "log(x)", "natural logarithm", []Example{{`log(exp(2))`, `2`}}, []Form{{Call: ops.Log}}},
 	{groupNumber, "log10(x)", "base-10 logarithm", []Example{{`log10(1000)`, `3`}}, []Form{{Call: ops.Log10}}},
 
-	{groupTime, "year(time)", "year", []Example{{`year(date("2024-02-29"))`, `2024`}}, []Form{{Call: ops.Year}}},
-	{groupTime, "month(time)", "month, 1 to 12", []Example{{`month(date("2024-02-29"))`, `2`}}, []Form{{Call: ops.Month}}},
-	{groupTime, "day(time)", "day of the month", []Example{{`day(date("2024-02-29"))`, `29`}}, []Form{{Call: ops.Day}}},
-	{groupTime, "weekday(time)", "day of the week: Monday is 1, Sunday is 7", []Example{{`weekday(date("2024-02-29"))`, `4`}}, []Form{{Call: ops.Weekday}}},
-	{groupTime, "week(time)", "ISO 8601 week number, 1 to 53", []Example{{`week(date("2024-02-29"))`, `9`}, {`week(date("2024-12-30"))`, `1`}}, []Form{{Call: ops.Week}}},
-	{groupTime, "weekYear(time)", "the year that the ISO 8601 week belongs to", []Example{{`weekYear(date("2024-12-30"))`, `2025`}}, []Form{{Call: ops.WeekYear}}},
+	{groupTime, "year(time)", "year", []Example{{`year(date("2024-02-29"))`, `2024`}}, []Form{{Call: ops.Year, ByDay: true}}},
+	{groupTime, "month(time)", "month, 1 to 12", []Example{{`month(date("2024-02-29"))`, `2`}}, []Form{{Call: ops.Month, ByDay: true}}},
+	{groupTime, "day(time)", "day of the month", []Example{{`day(date("2024-02-29"))`, `29`}}, []Form{{Call: ops.Day, ByDay: true}}},
+	{groupTime, "weekday(time)", "day of the week: Monday is 1, Sunday is 7", []Example{{`weekday(date("2024-02-29"))`, `4`}}, []Form{{Call: ops.Weekday, ByDay: true}}},
+	{groupTime, "week(time)", "ISO 8601 week number, 1 to 53", []Example{{`week(date("2024-02-29"))`, `9`}, {`week(date("2024-12-30"))`, `1`}}, []Form{{Call: ops.Week, ByDay: true}}},
+	{groupTime, "weekYear(time)", "the year that the ISO 8601 week belongs to", []Example{{`weekYear(date("2024-12-30"))`, `2025`}}, []Form{{Call: ops.WeekYear, ByDay: true}}},
 	{groupTime, "hour(time)", "hour, 0 to 23", []Example{{`hour(time("2024-02-29 18:05:30"))`, `18`}}, []Form{{Call: ops.Hour}}},
 	{groupTime, "minute(time)", "minute, 0 to 59", []Example{{`minute(time("2024-02-29 18:05:30"))`, `5`}}, []Form{{Call: ops.Minute}}},
 	{groupTime, "second(time)", "second, 0 to 59", []Example{{`second(time("2024-02-29 18:05:30"))`, `30`}}, []Form{{Call: ops.Second}}},

@@ -204,6 +204,7 @@ func TestDeadLettersKeepOmittedColumns(t *testing.T) {
 	for _, steps := range []string{
 		`@step("sort", by=[shop, "-id"])`,
 		`@step("filter", where="id > 260") @step("window", key=[shop], by=[id], total="sum(id)")`,
+		`@step("top", n=40, key=[shop], by=["-id"])`,
 		`@step("rename", sent="paid", paid="sent") @step("cast", id="int32") @step("sort", by=["-id"]) @step("limit", n=700, offset=3)`,
 		`@step("sort", by=[shop]) @step("derive", shop="7 % (id % 50)", name="first") @step("sort", by=[id], name="again")`,
 	} {

@@ -9,7 +9,7 @@ import (
 	"github.com/runink/runink/pipeline/operator"
 )
 
-// If a row is rejected after a sort, a window or a limit, its dead letter holds all columns of that step's output. The
+// If a row is rejected after sort, window, top or limit, its dead letter holds all columns of that step's output. The
 // step need not keep the columns that nothing else uses, because it can keep the row's number in its source instead.
 
 // rowNumber is the first column of the streams between such a source and such a step.
@@ -46,7 +46,7 @@ func addRowNumbers(s *Slice, files Files) {
 
 // copiesByName reports whether each output column of b is the input column of the same name, unless Step.Exprs has it.
 func copiesByName(b *Block) bool {
-	kinds := []plan.StepKind{plan.StepFilter, plan.StepSelect, plan.StepDerive, plan.StepCast, plan.StepRename, plan.StepSort, plan.StepLimit, "window"}
+	kinds := []plan.StepKind{plan.StepFilter, plan.StepSelect, plan.StepDerive, plan.StepCast, plan.StepRename, plan.StepSort, plan.StepLimit, "window", "top"}
 	return b.Step != nil && !b.Step.SQL && slices.Contains(kinds, b.Step.Kind) && len(b.Inputs) == 1 && b.Contract == "" && b.Annotates == nil
 }
 

@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// BenchmarkSteps runs each step that buffers rows on two million rows of Parquet. tools/bench/engine/README.md
-// explains how to derive each step's serial fraction from the profiles.
+// BenchmarkSteps runs each step that buffers rows on two million rows of Parquet.
 func BenchmarkSteps(b *testing.B) {
 	const rows = 2_000_000
 	dir := os.Getenv("RUNINK_ROWS") // Reusing a directory keeps the generation of the rows out of the profile.

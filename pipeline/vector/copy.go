@@ -31,10 +31,14 @@ func (v *Vector) PickOrNull(src *Vector, rows []int32) {
 	for i, k := range rows {
 		if k < 0 || src.IsNull(int(k)) {
 			v.SetNull(i)
-			continue
+		} else {
+			v.N[i] = src.N[k]
 		}
-		v.N[i] = src.N[k]
-		v.SetHigh(i, src.High(int(k)))
+	}
+	for i := 0; i < len(rows) && len(src.Hi) > 0; i++ {
+		if !v.IsNull(i) {
+			v.SetHigh(i, src.Hi[rows[i]])
+		}
 	}
 }
 

@@ -29,6 +29,9 @@ func (c *Compiler) call(n *expr.Node) Value {
 }
 
 func liftForm(n *expr.Node, args []Value) Value {
+	if n.Form.ByDay {
+		return liftByDay(args[0], n.Form.Call.(func(time.Time) int64))
+	}
 	if n.Form.Wide == nil {
 		return liftFunc(n.Form.Call, callSite{n, args, kindOf(n)})
 	}

@@ -12,20 +12,25 @@ import (
 const maxDictionaryEntries = 1 << 16
 
 // pickRight sets column i of the result to the given rows of a right column. Text stays dictionary-encoded if it can,
-// so that a later step can group or test it without reading the strings.
+// so that a later step can group or test it without reading the strings. Row -1 is null.
 func (p *prober) pickRight(i int, right *vector.Batch, column int, rows []int32) {
 	out, v := p.result.Own(i), right.Cols[column]
 	// The column identifies the dictionary, so it must not be reused for other rows, as it is on disk and in a stream.
 	if v.Kind == vector.Text && right == &p.rows && p.Plan.Stream == nil {
 		entries, codes := v, rows
-		if t := &p.texts[column]; t.isWorthUsing(v, len(rows)) {
-			entries, codes = t.values, vector.Gather(out.IndexBuffer(len(rows)), t.codes, rows)
+		if t := &p.texts[column]; t.isWorthUsing(v, len(rows), p.keepsLeft) {
+			entries, codes = t.values, t.codesOf(out.IndexBuffer(len(rows)), rows)
 		}
-		if entries.Len() <= maxDictionaryEntries && p.deferText(out, entries, codes) {
+		hasNullEntry := entries != v
+		if entries.Len() <= maxDictionaryEntries && (hasNullEntry || !p.keepsLeft) && p.deferText(out, entries, codes) {
 			return
 		}
 	}
-	out.Pick(v, rows)
+	if p.keepsLeft {
+		out.PickOrNull(v, rows)
+	} else {
+		out.Pick(v, rows)
+	}
 }
 
 func (p *prober) deferText(out, entries *vector.Vector, codes []int32) bool {
@@ -45,24 +50,34 @@ type distinctTexts struct {
 	picked atomic.Int64
 	once   sync.Once
 	values *vector.Vector // nil if there are too many
-	codes  []int32        // by row
+	codes  []int32        // by row, plus 1. The first is that of null, if the join has unmatched rows.
+}
+
+func (t *distinctTexts) codesOf(dst, rows []int32) []int32 {
+	for i, row := range rows {
+		dst[i] = t.codes[row+1]
+	}
+	return dst
 }
 
 // isWorthUsing counts the rows that are picked from v, and numbers its values once that costs little in comparison.
-func (t *distinctTexts) isWorthUsing(v *vector.Vector, rows int) bool {
+func (t *distinctTexts) isWorthUsing(v *vector.Vector, rows int, addsNull bool) bool {
 	if t.picked.Add(int64(rows)) < 2*int64(v.Len()) {
 		return false
 	}
-	t.once.Do(func() { t.number(v) })
+	t.once.Do(func() { t.number(v, addsNull) })
 	return t.values != nil
 }
 
-func (t *distinctTexts) number(v *vector.Vector) {
+func (t *distinctTexts) number(v *vector.Vector, addsNull bool) {
 	var (
 		table vector.KeyTable
 		probe vector.Probe
 		chunk vector.Vector
 	)
+	if t.codes = []int32{0}; addsNull {
+		table.Add(&probe, []*vector.Vector{{Kind: vector.Text, N: []int64{0}, Null: []bool{true}}}, 1)
+	}
 	for from := 0; from < v.Len(); from += keysPerChunk {
 		chunk.Slice(v, from, min(from+keysPerChunk, v.Len()))
 		numbers, _ := table.Add(&probe, []*vector.Vector{&chunk}, chunk.Len())

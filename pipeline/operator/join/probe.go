@@ -227,8 +227,6 @@ func (p *prober) gather(in *vector.Batch, lefts []int32, right *vector.Batch, ri
 			p.result.PickColumn(i, in.Cols[i], lefts)
 		case right.Len == 0:
 			p.result.Own(i).Repeat(nullVector(&p.pair[i]), len(rights))
-		case p.keepsLeft:
-			p.result.Own(i).PickOrNull(right.Cols[p.fromRight[k]], rights)
 		default:
 			p.pickRight(i, right, p.fromRight[k], rights)
 		}
