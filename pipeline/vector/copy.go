@@ -1,6 +1,9 @@
 package vector
 
-import "encoding/binary"
+import (
+	"bytes"
+	"encoding/binary"
+)
 
 // Gather sets dst[i] to src[rows[i]], and returns dst with the length of rows.
 func Gather[T any](dst, src []T, rows []int32) []T {
@@ -58,8 +61,39 @@ func (v *Vector) Append(src *Vector, rows []int32) {
 	v.N = appendRows(v.N, src.N, rows)
 	v.Hi = appendOptional(v.Hi, src.Hi, rows, oldLen, len(v.N))
 	v.Null = appendOptional(v.Null, src.Null, rows, oldLen, len(v.N))
-	if v.Kind == Text {
-		v.Data = OwnTexts(v.Data, v.N[oldLen:], src.Data)
+	switch spans := v.N[oldLen:]; {
+	case v.Kind != Text:
+	case AreShared(spans, src.Data):
+		if !bytes.HasSuffix(v.Data, src.Data) {
+			v.Data = append(v.Data, src.Data...)
+		}
+		shiftSpans(spans, len(v.Data)-len(src.Data))
+	default:
+		v.Data = OwnTexts(v.Data, spans, src.Data)
+	}
+}
+
+// maxSharedText limits the mean length of shared strings. Memory is counted by Vector.Size, and a spill or a sink
+// stores each string again, so sharing must not hide too much.
+const maxSharedText = 32
+
+// AreShared reports whether spans refer to the same short strings so often that all of data should be copied instead of
+// each string. This is the case for a column that was loaded from a dictionary.
+func AreShared(spans []int64, data []byte) bool {
+	limit := maxSharedText * len(spans)
+	if 2*len(data) > limit {
+		return false
+	}
+	size := 0
+	for _, w := range spans {
+		size += int(w & MaxText)
+	}
+	return 2*len(data) < size && size <= limit
+}
+
+func shiftSpans(spans []int64, bytes int) {
+	for i := range spans {
+		spans[i] += Span(bytes, 0)
 	}
 }
 
@@ -88,12 +122,26 @@ func appendOptional[T any](dst, src []T, rows []int32, oldLen, n int) []T {
 // OwnTexts copies the strings that spans refer to from data to the end of dst, and updates the spans to refer to
 // dst.
 func OwnTexts(dst []byte, spans []int64, data []byte) []byte {
-	size := 0
+	if len(spans) == 0 {
+		return dst
+	}
+	size, first, gaps := 0, int(spans[0]>>lengthBits), 0
 	for _, w := range spans {
+		gaps |= int(w>>lengthBits) ^ (first + size)
 		size += int(w & MaxText)
 	}
 	offset := len(dst)
 	dst = extended(dst, size)
+	if gaps == 0 { // The strings are adjacent, as they are after a shuffle or a spill.
+		copy(dst[offset:], data[first:first+size])
+		shiftSpans(spans, offset-first)
+		return dst
+	}
+	var padded [256 + 16]byte // lets the last strings of a small dictionary take the fast path too
+	if len(data) <= 256 && len(spans) >= 32 {
+		copy(padded[:], data)
+		data = padded[:]
+	}
 	for i, w := range spans {
 		from, n := int(w>>lengthBits), int(w&MaxText)
 		// A fixed 16-byte copy is faster than a call that copies fewer bytes. Later strings overwrite the excess.

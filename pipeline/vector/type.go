@@ -2,6 +2,7 @@ package vector
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -108,9 +109,10 @@ func (c Codec) Append(dst []byte, b *Batch) []byte {
 func AppendColumn(dst []byte, v *Vector, t Type) []byte {
 	switch {
 	case t.Kind == Text:
-		dst = appendNarrow(dst, v.N, func(w int64) uint32 { return uint32(w & MaxText) })
-		for i := range v.N {
-			dst = append(dst, v.Bytes(i)...)
+		dst = appendNarrow[uint32](dst, v.N, MaxText)
+		var spans [256]int64 // OwnTexts changes them
+		for words := range slices.Chunk(v.N, len(spans)) {
+			dst = OwnTexts(dst, spans[:copy(spans[:], words)], v.Data)
 		}
 		return dst
 	case t.Kind == Time:
@@ -118,28 +120,32 @@ func AppendColumn(dst []byte, v *Vector, t Type) []byte {
 		if len(v.Hi) == 0 {
 			return Grown(dst, len(dst)+4*len(v.N))
 		}
-		return appendNarrow(dst, v.Hi, func(w int64) uint32 { return uint32(w) })
+		return appendNarrow[uint32](dst, v.Hi, -1)
 	case t.Wide:
 		dst = append(dst, Cast[byte](v.N)...)
 		return Grown(append(dst, Cast[byte](v.Hi)...), len(dst)+8*len(v.N))
 	case t.Width == 8:
 		return append(dst, Cast[byte](v.N)...)
 	case t.Kind == Float:
-		return appendNarrow(dst, v.N, func(w int64) float32 { return float32(math.Float64frombits(uint64(w))) })
+		for _, f := range v.Floats() {
+			dst = frame.AppendU32(dst, math.Float32bits(float32(f)))
+		}
+		return dst
 	case t.Width == 4:
-		return appendNarrow(dst, v.N, func(w int64) uint32 { return uint32(w) })
+		return appendNarrow[uint32](dst, v.N, -1)
 	case t.Width == 2:
-		return appendNarrow(dst, v.N, func(w int64) uint16 { return uint16(w) })
+		return appendNarrow[uint16](dst, v.N, -1)
 	}
-	return appendNarrow(dst, v.N, func(w int64) uint8 { return uint8(w) })
+	return appendNarrow[uint8](dst, v.N, -1)
 }
 
-func appendNarrow[T uint8 | uint16 | uint32 | float32](dst []byte, words []int64, narrow func(int64) T) []byte {
+// appendNarrow appends the low bits of each word, as far as mask has them.
+func appendNarrow[T uint8 | uint16 | uint32](dst []byte, words []int64, mask int64) []byte {
 	var buf [256]T
 	for len(words) > 0 {
 		n := min(len(words), len(buf))
 		for i, w := range words[:n] {
-			buf[i] = narrow(w)
+			buf[i] = T(w & mask)
 		}
 		dst, words = append(dst, Cast[byte](buf[:n])...), words[n:]
 	}

@@ -98,3 +98,27 @@ func AppendInt(dst []byte, v int64) []byte {
 	zeros := bits.TrailingZeros64(digits|1<<56) / 8
 	return appendDigits(dst, digits>>(8*zeros), 8-zeros)
 }
+
+// ShortDate parses a date such as 2024-05-31 at the start of b, and returns its Unix time in seconds. The size is 0 for anything else.
+func ShortDate(b []byte) (seconds int64, size int) {
+	const layout = len("2024-05-31")
+	if len(b) < layout || b[4] != '-' || b[7] != '-' {
+		return 0, 0
+	}
+	le := binary.LittleEndian
+	digits := (uint64(le.Uint32(b)) | uint64(le.Uint16(b[5:]))<<32 | uint64(le.Uint16(b[8:]))<<48) ^ 0x3030303030303030
+	if (digits|(digits+0x0606060606060606))&0xf0f0f0f0f0f0f0f0 != 0 {
+		return 0, 0
+	}
+	pairs := digits*10 + digits>>8
+	year, month, day := uint32(byte(pairs))*100+uint32(byte(pairs>>16)), uint32(byte(pairs>>32)), uint32(byte(pairs>>48))
+	if year == 0 || month-1 >= 12 || day == 0 || day > 28 && int(day) > daysIn(int(year), int(month)) {
+		return 0, 0
+	}
+	// Years start in March, so that a leap day is the last one. https://howardhinnant.github.io/date_algorithms.html#days_from_civil
+	beforeMarch := (month - 3) >> 31
+	year, month = year-beforeMarch, month+12*beforeMarch-3
+	const daysBefore1970 = 719_468
+	days := year*365 + year/4 - year/100 + year/400 + (153*month+2)/5 + day - 1
+	return (int64(days) - daysBefore1970) * 86400, layout
+}

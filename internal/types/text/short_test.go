@@ -1,6 +1,7 @@
 package text
 
 import (
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
@@ -28,4 +29,25 @@ func TestAppendDate(t *testing.T) {
 			t.Fatalf("AppendTime(%v) = %s, want %s", day, got, day.Format(time.DateOnly))
 		}
 	})
+}
+
+// ShortDate agrees with Time on every day of some years, on the days that they lack, and on damaged text.
+func TestShortDate(t *testing.T) {
+	check := func(date []byte) {
+		seconds, size := ShortDate(date)
+		want, err := Time(date, time.DateOnly)
+		if isParsed := size == len(date); isParsed != (err == nil && want.Year() > 0) || isParsed && seconds != want.Unix() {
+			t.Fatalf("ShortDate(%q) = %d, %d; want %d, %v", date, seconds, size, want.Unix(), err)
+		}
+	}
+	for _, year := range []int{0, 1, 4, 100, 1900, 1969, 1970, 2000, 2023, 2024, 9999} {
+		for i := range 14 * 33 {
+			check(fmt.Appendf(nil, "%04d-%02d-%02d", year, i/33, i%33))
+		}
+	}
+	for i := range 10 * 256 {
+		date := []byte("1999-11-11")
+		date[i/256] = byte(i)
+		check(date)
+	}
 }

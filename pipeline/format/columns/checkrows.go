@@ -143,8 +143,14 @@ func (r *rowChecker) checkDurations(col []byte) {
 }
 
 func (r *rowChecker) checkDecimals(low, high []byte) {
+	if r.field.Stored == "" {
+		return
+	}
 	digits := r.field.Digits()
-	for k := 0; k < len(low)/8 && r.field.Stored != ""; k++ {
+	if len(high) == 0 && (plan.Wide{Low: magnitudeBound(low)}).Fits(digits) {
+		return
+	}
+	for k := range len(low) / 8 {
 		w := plan.Wide{Low: int64(frame.U64(low, k))}
 		if len(high) > 0 {
 			w.High = int64(frame.U64(high, k))
@@ -153,6 +159,16 @@ func (r *rowChecker) checkDecimals(low, high []byte) {
 			r.reject(k, fmt.Errorf("the decimal exceeds the %d digits of the output column; cast the column to %q", digits, r.field.Type))
 		}
 	}
+}
+
+// magnitudeBound returns a negative number that is at least as far from zero as each integer of a column.
+func magnitudeBound(column []byte) int64 {
+	var bits int64
+	for ; len(column) >= 8; column = column[8:] {
+		x := int64(frame.U64(column, 0))
+		bits |= x ^ x>>63
+	}
+	return ^bits
 }
 
 func unitName(unit time.Duration) string {

@@ -2,6 +2,7 @@ package records
 
 import (
 	"slices"
+	"time"
 
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/csv"
@@ -54,6 +55,7 @@ func (r *cellReader) readColumn(i, firstRow int) {
 	r.lines.Spans(r.spans, i)
 	r.chunk.N = r.spans
 	out, floats, plainNumbers := v.N[firstRow:], v.Floats()[firstRow:], r.lines.PlainNumbers()
+	mayBeDate := f.class == timestamp && f.Epoch == "" && (f.Layout == "" || f.Layout == time.DateOnly)
 	for k, span := range r.spans {
 		from, n := vector.Unspan(span)
 		ok, size := false, -1
@@ -73,6 +75,8 @@ func (r *cellReader) readColumn(i, firstRow int) {
 			floats[k], size = text.ShortFloat(data[from:])
 		case f.class == decimal && plainNumbers:
 			out[k], size = text.ShortDecimal(data[from:], f.scale)
+		case mayBeDate:
+			out[k], size = text.ShortDate(data[from:])
 		}
 		if !ok && size != n {
 			r.sc.SelectColumn(i)
