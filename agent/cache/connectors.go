@@ -30,6 +30,7 @@ func (c *Cache) sharingConnectors(finalDir string) entryWriter {
 			return writeBundleEntry(root, name, r, limit)
 		}
 		var head bytes.Buffer
+		head.Grow(maxSharedConnector / 2) // Unused pages cost nothing, but copying to a larger buffer delays the slice.
 		if _, err := head.ReadFrom(io.LimitReader(r, maxSharedConnector)); err != nil {
 			return 0, err
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// store implements the connector. It caches the client of the last endpoint, to reuse its connections.
+// store implements the connector. It caches the client of the last server, to reuse its connections.
 type store struct {
 	mu           sync.Mutex
 	client       *s3.Client
@@ -31,9 +31,11 @@ func (s *store) open(ctx context.Context, e connector.Endpoint) (*s3.Client, par
 	if err != nil {
 		return nil, parsedEndpoint{}, err
 	}
-	c, err := s3client.New(ctx, p.Server, e.Auth)
-	if err != nil {
-		return nil, parsedEndpoint{}, err
+	c := s.client
+	if c == nil || p.Server != s.endpoint.Server || e.Auth != s.lastEndpoint.Auth {
+		if c, err = s3client.New(ctx, p.Server, e.Auth); err != nil {
+			return nil, parsedEndpoint{}, err
+		}
 	}
 	s.client, s.endpoint, s.lastEndpoint = c, p, e
 	return c, p, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -51,6 +52,9 @@ type object struct {
 	bucket string
 }
 
+// idleChunks saves the page faults of new buffers, because a columnar file is read in many ranges.
+var idleChunks = sync.Pool{New: func() any { return new([ChunkSize]byte) }}
+
 // copyParallel writes the bytes from offset to end to w, while prefetching the following chunks.
 func (o *object) copyParallel(ctx context.Context, w io.Writer, offset, end int64) error {
 	g, ctx := errgroup.WithContext(ctx)
@@ -59,7 +63,7 @@ func (o *object) copyParallel(ctx context.Context, w io.Writer, offset, end int6
 	for i := range parallelism {
 		fetched[i], written[i] = make(chan []byte), make(chan struct{}, 1)
 		g.Go(func() error {
-			buf := make([]byte, ChunkSize)
+			buf := idleChunks.Get().(*[ChunkSize]byte)
 			for pos := offset + int64(i)*ChunkSize; pos < end; pos += parallelism * ChunkSize {
 				b := buf[:min(ChunkSize, end-pos)]
 				if err := o.copy(ctx, &sliceWriter{b}, pos, int64(len(b))); err != nil {
@@ -76,6 +80,7 @@ func (o *object) copyParallel(ctx context.Context, w io.Writer, offset, end int6
 					return ctx.Err()
 				}
 			}
+			idleChunks.Put(buf) // After an error, the writer may still use it.
 			return nil
 		})
 	}

@@ -76,10 +76,11 @@ type Client struct {
 	token    func() (string, error)
 	ranges   atomic.Bool // the source's splits support range reads
 
-	mu  sync.Mutex // serializes requests
-	cmd *exec.Cmd  // nil if the connector is not running
-	in  io.WriteCloser
-	out *wire.Reader
+	spares   *spares // nil outside a slice
+	spareKey string
+
+	mu      sync.Mutex // serializes requests
+	process            // cmd is nil if the connector is not running
 }
 
 // Options holds the optional settings of a Client.
@@ -118,10 +119,27 @@ const firstFD = 3
 // pipeSize is the largest pipe buffer that the kernel allows an unprivileged user by default.
 const pipeSize = 1 << 20
 
-// start starts the connector if it is not running. The caller must hold mu.
-func (c *Client) start() error {
-	if c.cmd != nil {
+// enlargePipe lets a frame fit in a pipe, so that both processes can work concurrently. This is best effort, because the
+// kernel may reject the size.
+func enlargePipe(end io.Closer) error {
+	f, ok := end.(syscall.Conn)
+	if !ok {
 		return nil
+	}
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	return raw.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, pipeSize) })
+}
+
+// start starts the connector if it is not running. The caller must hold mu.
+func (c *Client) start() (err error) {
+	if c.cmd == nil && c.spares != nil {
+		c.process, err = c.spares.take(c.spareKey)
+	}
+	if c.cmd != nil || err != nil {
+		return err
 	}
 	cmd := exec.Command(c.program)
 	cmd.Env, cmd.ExtraFiles, cmd.Stderr = append(os.Environ(), c.env...), c.files, c.log
@@ -134,16 +152,8 @@ func (c *Client) start() error {
 	if err != nil {
 		return errors.Join(err, in.Close())
 	}
-	// Enlarge the pipe so that a frame fits and both processes can work concurrently. This is best effort, because
-	// the kernel may reject the size.
-	if f, ok := out.(*os.File); ok {
-		raw, err := f.SyscallConn()
-		if err == nil {
-			err = raw.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, pipeSize) })
-		}
-		if err != nil {
-			return errors.Join(err, in.Close(), out.Close())
-		}
+	if err := enlargePipe(out); err != nil {
+		return errors.Join(err, in.Close(), out.Close())
 	}
 	if c.token != nil {
 		err = startWithTokens(cmd, c.token)
@@ -153,7 +163,7 @@ func (c *Client) start() error {
 	if err != nil {
 		return errs.E(errs.Unavailable, "start connector", "%w", err)
 	}
-	c.cmd, c.in, c.out = cmd, in, wire.NewReader(out)
+	c.process = process{cmd, in, wire.NewReader(out)}
 	return nil
 }
 
@@ -164,12 +174,12 @@ func (c *Client) Close() error {
 	return c.kill()
 }
 
-func (c *Client) kill() error {
-	if c.cmd == nil {
+func (p *process) kill() error {
+	if p.cmd == nil {
 		return nil
 	}
-	cmd := c.cmd
-	c.cmd = nil
+	cmd := p.cmd
+	p.cmd = nil
 	err := cmd.Process.Kill()
 	if errors.Is(err, os.ErrProcessDone) {
 		err = nil

@@ -91,6 +91,9 @@ func TestMain(m *testing.M) {
 	case "runink-connect-folder":
 		connector.Main(dirConnector{})
 		return
+	case "runink-connect-s3", "runink-connect-pid":
+		connector.Main(pidConnector{})
+		return
 	case "runink-connect-whole":
 		connector.Main(ranged{})
 		return

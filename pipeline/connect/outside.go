@@ -35,6 +35,7 @@ type Connectors struct {
 	sources []*Source
 	lists   map[string]*sharedListing // by source name
 	tables  *snapshots
+	spares  spares
 
 	idleStagers map[string][]*Client // by sink name
 }
@@ -69,7 +70,11 @@ func (o *Connectors) newClient(b *plan.Block, uri string, files ...*os.File) (*C
 	if audience := b.Connector.Audience; audience != "" && o.Token != nil {
 		options.Token = func() (string, error) { return o.Token(audience) }
 	}
-	return New(program, e, options)
+	c, err := New(program, e, options)
+	if err == nil && o.Egress != nil && !e.Sink {
+		c.spares, c.spareKey = &o.spares, spareKey(b, e)
+	}
+	return c, err
 }
 
 func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
@@ -246,5 +251,5 @@ func (o *Connectors) Close() error {
 	for _, c := range o.clients {
 		closeErr = errors.Join(closeErr, c.Close())
 	}
-	return closeErr
+	return errors.Join(closeErr, o.spares.close())
 }

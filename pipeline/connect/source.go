@@ -2,6 +2,7 @@ package connect
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -48,6 +49,9 @@ func (l *sharedListing) get(ctx context.Context, c *Client) (connector.Listing, 
 	listing, err := l.snapshots.list(ctx, c)
 	if err == nil && len(listing.Splits) == 0 && listing.Table == nil {
 		err = errs.E(errs.NotFound, "open source", "the source has no data to read").WithHint("check that the URI is correct")
+	}
+	if err == nil && c.spareKey != "" {
+		err = c.release()
 	}
 	l.listing, l.known = listing, err == nil
 	return listing, err
@@ -114,7 +118,7 @@ func (s *Source) Range(ctx context.Context, split files.Split, from, length int6
 }
 
 // Suspend implements files.Suspender.
-func (s *Source) Suspend() error { return s.stopConnector() }
+func (s *Source) Suspend() error { return errors.Join(s.closePrefetched(), s.client.release()) }
 
 func splitOf(s files.Split) connector.Split {
 	return connector.Split{Name: s.Name, Size: s.Size, Version: s.Version, File: s.File}

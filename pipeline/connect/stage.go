@@ -69,6 +69,9 @@ func (c *Client) sendChunks(ctx context.Context, r wire.Request, chunks []connec
 	if err := c.request(r); err != nil {
 		return err
 	}
+	if err := enlargePipe(c.in); err != nil {
+		return c.exitError(err)
+	}
 	process := c.cmd.Process
 	stop := context.AfterFunc(ctx, func() { _ = process.Kill() }) // the process may have exited already
 	defer stop()
