@@ -162,3 +162,12 @@ type ColumnWriter interface {
 	// Close writes the remaining rows and the file's footer.
 	Close() error
 }
+
+// Borrower is a ColumnWriter that can encode rows in the background without copying them first.
+type Borrower interface {
+	// Borrow is like Write, but retains columns.
+	Borrow(columns []byte, rows int) error
+	// AfterUse arranges for release to be called once the columns that have been borrowed so far are no longer in use.
+	// After an error, it may never be called.
+	AfterUse(release func())
+}

@@ -26,7 +26,7 @@ type columnData struct {
 	// same length and holds the repetition levels, with 0 at the start of each row.
 	defLevels, repLevels []byte
 
-	ownData []byte // backing array of Data when Data does not alias the row group's buffer
+	ownData []byte // backing array of Data when Data does not alias the loaded column
 }
 
 func (c *columnData) count() int { return max(len(c.N), len(c.Offsets)-1) }

@@ -2,6 +2,7 @@ package parquet
 
 import (
 	"bytes"
+	"encoding/binary"
 	"hash/maphash"
 	"math/bits"
 
@@ -29,7 +30,19 @@ type dictionary struct {
 	// bits of the hash above them. A free slot is 0.
 	slots []uint32
 	seed  maphash.Seed
+	// recent finds most short strings without hashing or comparing their bytes.
+	recent [1 << recentBits]recentText
 }
+
+const recentBits = 10
+
+// recentText is a string of at most shortText bytes, padded with zeros and followed by its length plus one.
+type recentText struct {
+	key  [3]uint64
+	code uint16
+}
+
+const shortText = 23
 
 // build tries to build a dictionary for c and reports whether dictionary encoding is worthwhile. On average, each
 // value must occur at least twice.
@@ -42,9 +55,10 @@ func (d *dictionary) build(c *columnData) bool {
 	d.slots = resize(d.slots, 2<<bits.Len(uint(maxCodes)))
 	clear(d.slots)
 	d.N, d.Data, d.Offsets, d.codes = d.N[:0], d.Data[:0], append(d.Offsets[:0], 0), resize(d.codes, n)
-	add := d.addTexts
-	if len(c.N) > 0 {
-		add = d.addNumbers
+	add := d.addNumbers
+	if len(c.N) == 0 {
+		add = d.addTexts
+		clear(d.recent[:])
 	}
 	trial := min(n, trialValues)
 	if !add(&c.Values, 0, trial, maxCodes) {
@@ -85,26 +99,59 @@ func (d *dictionary) addNumbers(v *columns.Values, from, to, maxCodes int) bool 
 	return true
 }
 
-// addTexts is like addNumbers, but for strings.
-func (d *dictionary) addTexts(v *columns.Values, from, to, maxCodes int) bool {
-	slots := d.slots
-	mask := uint64(len(slots) - 1)
-	for i := from; i < to; i++ {
-		text := v.Text(int32(i))
-		hash := maphash.Bytes(d.seed, text)
-		slot, tag := hash&mask, uint32(hash>>48)
-		for slots[slot] != 0 && (slots[slot]>>16 != tag || !bytes.Equal(d.Text(int32(uint16(slots[slot]))-1), text)) {
-			slot = (slot + 1) & mask
+// shortMasks[n] selects the first n bytes of a recentText.
+var shortMasks = func() (masks [shortText + 1][3]uint64) {
+	for n := range masks {
+		for i := range n {
+			masks[n][i/8] |= 0xff << (i % 8 * 8)
 		}
-		if slots[slot] == 0 {
-			if len(d.Offsets) > maxCodes || len(d.Data)+len(text) > maxDictionaryBytes {
+	}
+	return masks
+}()
+
+// addTexts is like addNumbers, but for strings.
+func (d *dictionary) addTexts(v *columns.Values, from, to, maxCodes int) (fits bool) {
+	le, codes, ends := binary.LittleEndian, d.codes[from:to], v.Offsets[from+1:to+1]
+	start := v.Offsets[from]
+	for i, end := range ends {
+		rest, n := v.Data[start:], uint64(end-start)
+		start = end
+		if n > shortText || len(rest) <= shortText {
+			if codes[i], fits = d.codeOf(rest[:n], maxCodes); !fits {
 				return false
 			}
-			d.Data = append(d.Data, text...)
-			slots[slot] = tag<<16 | uint32(len(d.Offsets))
-			d.Offsets = append(d.Offsets, uint32(len(d.Data)))
+			continue
 		}
-		d.codes[i] = uint16(slots[slot]) - 1
+		mask := &shortMasks[n]
+		a, b, c := le.Uint64(rest)&mask[0], le.Uint64(rest[8:])&mask[1], le.Uint64(rest[16:])&mask[2]|(n+1)<<56
+		entry := &d.recent[(a*0x9e3779b97f4a7c15+b*0xd6e8feb86659fd93+c*0xff51afd7ed558ccd)>>(64-recentBits)]
+		if (entry.key[0]^a)|(entry.key[1]^b)|(entry.key[2]^c) != 0 {
+			if entry.code, fits = d.codeOf(rest[:n], maxCodes); !fits {
+				return false
+			}
+			entry.key = [3]uint64{a, b, c}
+		}
+		codes[i] = entry.code
 	}
 	return true
+}
+
+// codeOf returns the code of a string, which it adds if necessary and possible.
+func (d *dictionary) codeOf(text []byte, maxCodes int) (code uint16, fits bool) {
+	slots := d.slots
+	mask := uint64(len(slots) - 1)
+	hash := maphash.Bytes(d.seed, text)
+	slot, tag := hash&mask, uint32(hash>>48)
+	for slots[slot] != 0 && (slots[slot]>>16 != tag || !bytes.Equal(d.Text(int32(uint16(slots[slot]))-1), text)) {
+		slot = (slot + 1) & mask
+	}
+	if slots[slot] == 0 {
+		if len(d.Offsets) > maxCodes || len(d.Data)+len(text) > maxDictionaryBytes {
+			return 0, false
+		}
+		d.Data = append(d.Data, text...)
+		slots[slot] = tag<<16 | uint32(len(d.Offsets))
+		d.Offsets = append(d.Offsets, uint32(len(d.Data)))
+	}
+	return uint16(slots[slot]) - 1, true
 }

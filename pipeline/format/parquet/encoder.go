@@ -25,6 +25,7 @@ const (
 
 // encoder encodes column chunks, one at a time. It writes version 1 data pages, which every reader supports.
 type encoder struct {
+	column     columnBytes // the current column, before it is converted to data
 	shredder   shredder
 	data       columnData
 	dictionary dictionary
@@ -47,7 +48,10 @@ func takeEncoder() (*encoder, error) {
 }
 
 func (e *encoder) release() {
-	e.data.Data = nil // it may alias the row group's buffer
+	if cap(e.column.extra) > 2*groupBytes { // A huge value must not stay in the pool.
+		e.column.extra = nil
+	}
+	e.data.Data = nil // it may alias column
 	idleEncoders.Put(e)
 }
 

@@ -56,6 +56,9 @@ func isOrContainsInt96(s plan.Shape) bool {
 // applies the date check to them. That check suits INT96: it allows about the same range, and does not reject
 // fractional seconds.
 func withoutInt96(fields []plan.Field) []plan.Field {
+	if !slices.ContainsFunc(fields, func(f plan.Field) bool { return f.Type == "time" && f.Storage().Int96 }) {
+		return fields
+	}
 	fields = slices.Clone(fields)
 	for i := range fields {
 		if f := &fields[i]; f.Type == "time" && f.Storage().Int96 {

@@ -28,17 +28,21 @@ type columnBytes struct {
 func splitColumns(dst []columnBytes, body []byte, rows int, fields []field) error {
 	c := frame.NewCols(body, uint32(rows))
 	for i := range fields {
-		l, col := &fields[i], &dst[i]
-		if l.field.Nullable {
-			col.nulls = c.Fixed(1)
-		}
-		if l.isText() {
-			col.fixed, col.extra = c.Strings()
-		} else {
-			col.fixed, col.extra = c.Fixed(l.fixedWidth), c.Fixed(l.extraWidth)
-		}
+		dst[i] = nextColumn(c, &fields[i].frameLayout)
 	}
 	return c.Close()
+}
+
+func nextColumn(c *frame.Cols, l *frameLayout) (col columnBytes) {
+	if l.field.Nullable {
+		col.nulls = c.Fixed(1)
+	}
+	if l.isText() {
+		col.fixed, col.extra = c.Strings()
+	} else {
+		col.fixed, col.extra = c.Fixed(l.fixedWidth), c.Fixed(l.extraWidth)
+	}
+	return col
 }
 
 // textLen returns the length of a row's string. It returns 0 for a null, whatever the frame stores in its place.
@@ -60,6 +64,15 @@ func (c *columnBytes) take(src *columnBytes, rows int, l *frameLayout) {
 	if l.field.Nullable {
 		move(&c.nulls, &src.nulls, rows)
 	}
+}
+
+// skip removes the first rows of c.
+func (c *columnBytes) skip(rows int, l *frameLayout) {
+	extra := rows * l.extraWidth
+	for k := 0; k < rows && l.isText(); k++ {
+		extra += frame.Len(c.fixed, k)
+	}
+	c.nulls, c.fixed, c.extra = c.nulls[min(rows, len(c.nulls)):], c.fixed[rows*l.fixedWidth:], c.extra[extra:]
 }
 
 // takeTexts moves the string data of the first rows, skipping nulls.
@@ -85,18 +98,18 @@ func move(dst, src *[]byte, n int) { *dst, *src = append(*dst, (*src)[:n]...), (
 
 func hasNull(nulls []byte) bool { return bytes.Count(nulls, []byte{0}) < len(nulls) }
 
-func totalSize(columns []columnBytes) (n int) {
-	for _, c := range columns {
-		n += len(c.nulls) + len(c.fixed) + len(c.extra)
-	}
-	return n
+// span is the rows [from, to) of a frame body.
+type span struct {
+	columns  frame.Cols // those that have not been encoded yet
+	from, to int
 }
 
-// rowGroup buffers rows until they are encoded, and then holds their pages. It is reused for later rows.
+// rowGroup refers to rows until they are encoded, and then holds their pages. It is reused for later rows.
 type rowGroup struct {
-	columns []columnBytes
-	rows    int
-	bytes   int // total size of columns
+	spans    []span
+	rows     int
+	bytes    int      // frame-encoded size of the rows
+	releases []func() // are called once the group and all earlier ones are encoded
 
 	pages  []byte
 	chunks []pqformat.ColumnChunk // offsets are relative to the start of pages
@@ -106,32 +119,30 @@ type rowGroup struct {
 // idleGroups holds the groups of flushed files. A task that writes many files would otherwise grow new buffers for each.
 var idleGroups sync.Pool
 
-func newRowGroup(columns int) *rowGroup {
-	if g, ok := idleGroups.Get().(*rowGroup); ok && len(g.columns) == columns {
+func newRowGroup() *rowGroup {
+	if g, ok := idleGroups.Get().(*rowGroup); ok {
 		return g
 	}
-	return &rowGroup{columns: make([]columnBytes, columns), done: make(chan error, 1)}
+	return &rowGroup{done: make(chan error, 1)}
 }
 
 func (g *rowGroup) full() bool { return g.rows >= groupRows || g.bytes >= groupBytes }
 
-// take moves as many rows into the group as fit, and returns their number.
-func (g *rowGroup) take(src []columnBytes, rows int, fields []field) int {
-	rows = min(rows, groupRows-g.rows)
-	if g.bytes+totalSize(src) >= groupBytes {
-		rows = g.rowsUntilFull(src, rows, fields)
-	}
-	for i := range fields {
-		g.columns[i].take(&src[i], rows, &fields[i].frameLayout)
-	}
-	g.rows, g.bytes = g.rows+rows, totalSize(g.columns)
-	return rows
+// hasRoomFor reports whether all rows of a frame body belong to the group.
+func (g *rowGroup) hasRoomFor(body []byte, rows int) bool {
+	return g.rows+rows <= groupRows && g.bytes+len(body) <= groupBytes
 }
 
-// rowsUntilFull returns how many of the rows are needed to reach groupBytes, or rows if they do not reach it.
-func (g *rowGroup) rowsUntilFull(src []columnBytes, rows int, fields []field) int {
+// add adds the rows [from, to) of a frame body with the given number of rows. They take size bytes of it.
+func (g *rowGroup) add(body []byte, rows, from, to, size int) {
+	g.spans = append(g.spans, span{*frame.NewCols(body, uint32(rows)), from, to})
+	g.rows, g.bytes = g.rows+to-from, g.bytes+size
+}
+
+// rowsThatFit returns the end and the size of those of the rows [from, rows) of src that belong to the group.
+func (g *rowGroup) rowsThatFit(src []columnBytes, from, rows int, fields []field) (to, size int) {
 	rowSize := 0
-	var texts []*columnBytes
+	var lengths [][]byte
 	for i := range fields {
 		l := &fields[i]
 		rowSize += l.fixedWidth + l.extraWidth
@@ -139,17 +150,16 @@ func (g *rowGroup) rowsUntilFull(src []columnBytes, rows int, fields []field) in
 			rowSize++
 		}
 		if l.isText() {
-			texts = append(texts, &src[i])
+			lengths = append(lengths, src[i].fixed)
 		}
 	}
-	n := 0
-	for bytes := g.bytes; n < rows && bytes < groupBytes; n++ {
-		bytes += rowSize
-		for _, c := range texts {
-			bytes += c.textLen(n)
+	for to = from; to < min(rows, from+groupRows-g.rows) && g.bytes+size < groupBytes; to++ {
+		size += rowSize
+		for _, column := range lengths {
+			size += frame.Len(column, to)
 		}
 	}
-	return n
+	return to, size
 }
 
 // encode encodes the buffered rows as pages.
@@ -160,9 +170,33 @@ func (g *rowGroup) encode(fields []field) error {
 	}
 	defer e.release()
 	for i := range fields {
-		if err := g.encodeField(e, &fields[i], &g.columns[i]); err != nil {
+		err := g.gather(&e.column, &fields[i].frameLayout)
+		if err == nil {
+			err = g.encodeField(e, &fields[i], &e.column)
+		}
+		if err != nil {
 			return fmt.Errorf("column %s: %w", fields[i].field.Name, err)
 		}
+	}
+	for i := range g.spans {
+		if err := g.spans[i].columns.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// gather sets dst to the next column of all spans.
+func (g *rowGroup) gather(dst *columnBytes, l *frameLayout) error {
+	*dst = columnBytes{dst.nulls[:0], dst.fixed[:0], dst.extra[:0]}
+	for i := range g.spans {
+		s := &g.spans[i]
+		col := nextColumn(&s.columns, l)
+		if err := s.columns.Err(); err != nil {
+			return err
+		}
+		col.skip(s.from, l)
+		dst.take(&col, s.to-s.from, l)
 	}
 	return nil
 }
@@ -186,17 +220,13 @@ func (g *rowGroup) encodeField(e *encoder, f *field, col *columnBytes) (err erro
 	return err
 }
 
-// reset empties the group. The column buffers are reused, and each keeps the largest capacity that it has ever
-// needed. Their total can therefore grow beyond one row group, so reset frees them when it exceeds 1.5 times
-// groupBytes.
+// reset empties the group, and releases its rows.
 func (g *rowGroup) reset() {
-	capacity := 0
-	for i, c := range g.columns {
-		capacity += cap(c.nulls) + cap(c.fixed) + cap(c.extra)
-		g.columns[i] = columnBytes{c.nulls[:0], c.fixed[:0], c.extra[:0]}
+	for _, release := range g.releases {
+		release()
 	}
+	clear(g.spans)
+	clear(g.releases)
+	g.spans, g.releases = g.spans[:0], g.releases[:0]
 	g.rows, g.bytes, g.pages, g.chunks = 0, 0, g.pages[:0], g.chunks[:0]
-	if capacity > groupBytes*3/2 {
-		clear(g.columns)
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"runtime"
 	"runtime/debug"
+	"sync"
 
 	pqformat "github.com/parquet-go/parquet-go/format"
 
@@ -15,7 +16,7 @@ import (
 
 const writeOp = "write Parquet file"
 
-// fileWriter writes a Parquet file. Write only copies rows into a row group. Full row groups are encoded
+// fileWriter writes a Parquet file. Borrow only assigns rows to row groups. Full row groups are encoded
 // concurrently and written in order. The output bytes depend only on the rows and on the calls to Flush.
 type fileWriter struct {
 	w      io.Writer
@@ -25,7 +26,7 @@ type fileWriter struct {
 	size   int64 // bytes written
 	err    error // the first error, after which nothing more is written
 
-	input    []columnBytes // the columns of the current Write call
+	copies   *[]byte // the block to which Write copies; may be nil
 	filling  *rowGroup
 	encoding []*rowGroup // row groups that are being encoded, oldest first
 	free     []*rowGroup
@@ -37,33 +38,86 @@ func (f Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, e
 }
 
 func (f Format) newWriter(w io.Writer, fields []plan.Field) *fileWriter {
-	return &fileWriter{w: w, footer: footer{sink: f.sink}, fields: fieldsOf(fields), input: make([]columnBytes, len(fields))}
+	return &fileWriter{w: w, footer: footer{sink: f.sink}, fields: fieldsOf(fields)}
 }
+
+// copyBlockBytes is the size of the blocks to which Write copies rows.
+const copyBlockBytes = 1 << 20
+
+var idleCopyBlocks = sync.Pool{New: func() any { return new(make([]byte, 0, copyBlockBytes)) }}
 
 // Write implements format.ColumnWriter.
 func (w *fileWriter) Write(body []byte, rows int) error {
-	if w.err != nil {
-		return w.err
+	if w.copies != nil && len(*w.copies)+len(body) > cap(*w.copies) {
+		w.releaseCopies()
 	}
-	if err := splitColumns(w.input, body, rows, w.fields); err != nil {
-		return w.fail(err)
+	if w.copies == nil {
+		w.copies = idleCopyBlocks.Get().(*[]byte)
 	}
-	for rows > 0 && w.err == nil {
+	start := len(*w.copies)
+	*w.copies = append(*w.copies, body...)
+	return w.Borrow((*w.copies)[start:], rows)
+}
+
+func (w *fileWriter) releaseCopies() {
+	block := w.copies
+	if block == nil {
+		return
+	}
+	w.copies = nil
+	if cap(*block) > copyBlockBytes { // It has grown for a single large body.
+		return
+	}
+	w.AfterUse(func() {
+		*block = (*block)[:0]
+		idleCopyBlocks.Put(block)
+	})
+}
+
+var _ format.Borrower = (*fileWriter)(nil)
+
+// Borrow implements format.Borrower.
+func (w *fileWriter) Borrow(body []byte, rows int) error {
+	var columns []columnBytes // only for a body that several groups share
+	for from := 0; from < rows && w.err == nil; {
 		if w.filling == nil {
 			w.filling = w.emptyGroup()
 		}
-		rows -= w.filling.take(w.input, rows, w.fields)
+		to, size := rows, len(body)
+		if from > 0 || !w.filling.hasRoomFor(body, rows) {
+			if from == 0 {
+				columns = make([]columnBytes, len(w.fields))
+				if err := splitColumns(columns, body, rows, w.fields); err != nil {
+					return w.fail(err)
+				}
+			}
+			to, size = w.filling.rowsThatFit(columns, from, rows, w.fields)
+		}
+		w.filling.add(body, rows, from, to, size)
+		from = to
 		if w.filling.full() {
 			w.startEncoding()
 		}
 	}
-	clear(w.input)
 	return w.err
+}
+
+// AfterUse implements format.Borrower.
+func (w *fileWriter) AfterUse(release func()) {
+	switch {
+	case w.filling != nil:
+		w.filling.releases = append(w.filling.releases, release)
+	case len(w.encoding) > 0:
+		newest := w.encoding[len(w.encoding)-1]
+		newest.releases = append(newest.releases, release)
+	default:
+		release()
+	}
 }
 
 func (w *fileWriter) emptyGroup() *rowGroup {
 	if len(w.free) == 0 {
-		return newRowGroup(len(w.fields))
+		return newRowGroup()
 	}
 	g := w.free[len(w.free)-1]
 	w.free = w.free[:len(w.free)-1]
@@ -140,6 +194,7 @@ func (w *fileWriter) fail(err error) error {
 // Flush implements format.ColumnWriter. It also releases the buffers to save memory, because a sink can have
 // thousands of files open.
 func (w *fileWriter) Flush() error {
+	w.releaseCopies()
 	if w.filling != nil {
 		w.startEncoding()
 	}

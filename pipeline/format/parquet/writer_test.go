@@ -19,6 +19,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/format/parquet"
 	"github.com/runink/runink/sdk"
@@ -197,7 +198,7 @@ func TestOutputIndependentOfBatching(t *testing.T) {
 	table := append(slices.Clone(mixed), testColumn{"long", "*string", withNulls(func(row int) any { return long[:uint(pseudoRandom(row))%5000] })})
 	const rows = 10_000
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	first := write(t, table, rows, rows, "")
+	first := write(t, table, rows, rows, "filling")
 	if n := len(openWithLibrary(t, first).RowGroups()); n != 3 {
 		t.Errorf("row groups = %d, want 3", n)
 	}
@@ -205,6 +206,42 @@ func TestOutputIndependentOfBatching(t *testing.T) {
 		runtime.GOMAXPROCS(cores)
 		if !bytes.Equal(write(t, table, rows, step, "filling"), first) {
 			t.Errorf("the file differs with %d CPUs and %d rows per call", cores, step)
+		}
+	}
+}
+
+// Borrowed rows give the same file as copied ones, even if their memory is overwritten as soon as it is released.
+func TestBorrowedRows(t *testing.T) {
+	long := strings.Repeat("long ", 1000)
+	table := append(slices.Clone(mixed), testColumn{"long", "string", func(row int) any { return long[:uint(pseudoRandom(row))%5000] }})
+	const rows, step = 10_000, 500
+	want := write(t, table, rows, rows, "")
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for _, cores := range []int{1, 8} {
+		runtime.GOMAXPROCS(cores)
+		var file bytes.Buffer
+		w, err := parquet.Format{}.Create(&file, fieldsOf(table))
+		borrower, released := w.(format.Borrower), 0
+		for from := 0; from < rows; from += step {
+			body := frameBody(table, from, from+step, "")
+			err = errors.Join(err, borrower.Borrow(body, step))
+			borrower.AfterUse(func() {
+				clear(body)
+				released++
+			})
+		}
+		if err := errors.Join(err, w.Close()); err != nil || !bytes.Equal(file.Bytes(), want) || released != rows/step {
+			t.Errorf("with %d CPUs: got %d bytes and %d releases, error %v; want the %d bytes of copied rows", cores, file.Len(), released, err, len(want))
+		}
+	}
+}
+
+func TestMalformedRows(t *testing.T) {
+	body := frameBody(mixed, 0, 5, "")
+	for name, body := range map[string][]byte{"short": body[:len(body)-1], "long": append(slices.Clone(body), 0)} {
+		w, err := parquet.Format{}.Create(io.Discard, fieldsOf(mixed))
+		if err := errors.Join(err, w.Write(body, 5), w.Close()); !errors.Is(err, frame.ErrMalformed) {
+			t.Errorf("%s: error = %v, want ErrMalformed", name, err)
 		}
 	}
 }
