@@ -32,7 +32,7 @@ type rangeLoad struct {
 
 // Read finishes the sorter and returns a Reader for its rows.
 func (s *Sorter) Read(ctx context.Context) (*Reader, error) {
-	cuts, err := s.Finish(ctx)
+	cuts, err := s.finishForReader(ctx)
 	r := &Reader{s: s, cuts: cuts, remaining: s.Limit, free: make(chan *rangeLoad, 2)}
 	if s.Limit == 0 {
 		r.remaining = math.MaxInt64

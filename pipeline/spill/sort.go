@@ -24,6 +24,7 @@ type Sorter struct {
 	mu      sync.Mutex
 	writers []*SortWriter
 	runs    []*run
+	only    *SortWriter // holds all rows, in place of runs; see finishForReader
 }
 
 // run is a sorted sequence of rows. Its index holds the keys of each block's first row, followed by the keys of the
@@ -201,6 +202,19 @@ func (s *Sorter) Finish(ctx context.Context) (*vector.Batch, error) {
 	return s.chooseCuts(s.runs), nil
 }
 
+// finishForReader is like Finish. If one writer still holds all rows, they become the only range, which saves copying
+// them to a run and back.
+func (s *Sorter) finishForReader(ctx context.Context) (*vector.Batch, error) {
+	s.writers = slices.DeleteFunc(s.writers, func(w *SortWriter) bool { return w.rows.Len == 0 })
+	if len(s.runs) > 0 || len(s.writers) != 1 || s.writers[0].openRun != nil {
+		return s.Finish(ctx)
+	}
+	s.only, s.writers = s.writers[0], nil
+	s.only.order = s.only.sorted()
+	s.store.account.RecordPeak(s.only.rows.Size())
+	return &vector.Batch{}, nil
+}
+
 // merge merges several runs into one, which limits the number of runs that each range has to read.
 func (s *Sorter) merge(runs []*run) (*run, error) {
 	if len(runs) == 1 {
@@ -259,7 +273,13 @@ type Range struct {
 
 // Load fills r with the rows from cut point i-1 (inclusive) to cut point i (exclusive). cuts is the result of
 // Finish, or any other batch of ascending keys. Workers may call Load concurrently.
-func (s *Sorter) Load(r *Range, cuts *vector.Batch, i int) error { return s.load(r, s.runs, cuts, i) }
+func (s *Sorter) Load(r *Range, cuts *vector.Batch, i int) error {
+	if s.only != nil {
+		r.Rows, r.Order = s.only.rows, s.only.order
+		return nil
+	}
+	return s.load(r, s.runs, cuts, i)
+}
 
 func (s *Sorter) load(r *Range, runs []*run, cuts *vector.Batch, i int) error {
 	// rowsBefore returns the number of rows in a sorted batch that precede a cut point.
@@ -290,6 +310,6 @@ func (s *Sorter) load(r *Range, runs []*run, cuts *vector.Batch, i int) error {
 
 // Close releases the sorter's memory and disk space.
 func (s *Sorter) Close() error {
-	s.writers, s.runs = nil, nil
+	s.writers, s.runs, s.only = nil, nil, nil
 	return s.store.Close()
 }

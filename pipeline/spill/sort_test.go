@@ -24,7 +24,7 @@ func sortNumbers(t *testing.T, budget *Budget, numbers []int64, limit int64) (po
 			t.Errorf("%d bytes were not released", budget.reserved.Load())
 		}
 	}()
-	writers := []*SortWriter{s.Writer(), s.Writer(), s.Writer()}
+	writers := []*SortWriter{s.Writer(), s.Writer(), s.Writer()}[:max(budget.Workers, 1)]
 	var b vector.Batch
 	for from := 0; from < len(numbers); from += 100 {
 		b.Reset(3, 100)
@@ -34,7 +34,7 @@ func sortNumbers(t *testing.T, budget *Budget, numbers []int64, limit int64) (po
 			b.Cols[1].SetString(i, fmt.Sprint(n))
 		}
 		b.Own(2).Count(uint64(from), 100)
-		if err := writers[from/100%3].Add(&b); err != nil {
+		if err := writers[from/100%len(writers)].Add(&b); err != nil {
 			return nil, err
 		}
 	}
@@ -70,9 +70,9 @@ func TestSortIsIndependentOfMemoryLimit(t *testing.T) {
 		numbers[i], want[i] = random.Int64N(5000)*random.Int64N(3), int64(i)
 	}
 	slices.SortStableFunc(want, func(a, b int64) int { return int(numbers[a] - numbers[b]) })
-	for _, memory := range []int64{1, 1 << 20, 1 << 30} {
+	for memory, workers := range map[int64]int{1: 3, 1 << 20: 3, 2 << 20: 1, 1 << 30: 3, 2 << 30: 1} {
 		for _, limit := range []int{250, 40_000, len(want)} {
-			got, err := sortNumbers(t, &Budget{Disk: scratch.Dir(t.TempDir()), Memory: memory, Workers: 3}, numbers, int64(limit%len(want)))
+			got, err := sortNumbers(t, &Budget{Disk: scratch.Dir(t.TempDir()), Memory: memory, Workers: workers}, numbers, int64(limit%len(want)))
 			if err != nil || !slices.Equal(got, want[:limit]) {
 				t.Errorf("memory %d, limit %d: got %d rows and error %v; want the leading rows of a stable sort", memory, limit, len(got), err)
 			}
