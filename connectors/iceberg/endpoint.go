@@ -197,7 +197,7 @@ func (s *tables) Plan(e connector.Endpoint) (facts connector.Facts, err error) {
 		facts.Format, facts.Operation, facts.Keyed = "jsonl", o.operation, true
 	}
 	if e.Sink && o.addedColumns == "" { // Added columns differ between chunks.
-		facts.Staging = &connector.Staging{MaxChunks: 1, PrefersPublish: o.mode == modeUpsert}
+		facts.Staging = &connector.Staging{MaxChunks: 1, PrefersPublish: o.mode == modeUpsert, IgnoresOrder: o.mode != modeUpsert}
 	}
 	return facts, err
 }

@@ -366,6 +366,7 @@ func (f *partCodec) staging(s *Staging) {
 	f.int(&s.MaxChunks)
 	f.int64(&s.MinChunkBytes)
 	f.bool(&s.PrefersPublish)
+	f.bool(&s.IgnoresOrder)
 	f.bool(&s.KeepsCopy)
 }
 

@@ -16,7 +16,10 @@ func (s *scenario) planStaging(b *graph.Block, facts *connector.Facts) {
 	if facts.Staging == nil || facts.Refuses || s.Stream != nil || s.PlanLimit == MinPlanLimit {
 		return
 	}
-	staging := &plan.Staging{MaxChunks: facts.Staging.MaxChunks, MinChunkBytes: facts.Staging.MinChunkBytes, PrefersPublish: facts.Staging.PrefersPublish}
+	staging := &plan.Staging{
+		MaxChunks: facts.Staging.MaxChunks, MinChunkBytes: facts.Staging.MinChunkBytes,
+		PrefersPublish: facts.Staging.PrefersPublish, IgnoresOrder: facts.Staging.IgnoresOrder,
+	}
 	switch {
 	case s.Language.StagesOutputs:
 		b.Connector.Staging = staging

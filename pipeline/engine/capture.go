@@ -91,8 +91,9 @@ func (w *worker) capture(e *edge, rows *vector.Batch) error {
 
 // captureSlot collects the rows of one chunk.
 type captureSlot struct {
-	block []byte
-	size  shuffle.Size
+	encoding shuffle.Encoding
+	block    []byte
+	size     shuffle.Size
 	// pending collects small batches that have the same label.
 	pending vector.Batch
 	label   []byte
@@ -106,13 +107,13 @@ func (s *captureSlot) Reset() { s.block, s.size = s.block[:0], shuffle.Size{} }
 
 func (s *captureSlot) encodePending() {
 	if s.pending.Len > 0 {
-		s.block = shuffle.AppendBatch(s.block, s.label, &s.pending, vector.Rows(s.pending.Len))
+		s.block = s.encoding.AppendBatch(s.block, s.label, &s.pending, vector.Rows(s.pending.Len))
 		s.pending.Clear()
 	}
 }
 
 func (x *captureExit) slot() slot {
-	s := &captureSlot{}
+	s := &captureSlot{encoding: x.task.encoding()}
 	if x.newFilter != nil {
 		s.filter = x.newFilter()
 	}
@@ -159,7 +160,7 @@ func (x *captureExit) add(w *worker, s *captureSlot, rows *vector.Batch) error {
 		}
 	} else {
 		s.encodePending()
-		s.block = shuffle.AppendBatch(s.block, s.label, rows, vector.Rows(rows.Len))
+		s.block = s.encoding.AppendBatch(s.block, s.label, rows, vector.Rows(rows.Len))
 	}
 	return w.limiter.add(w.res, len(s.block)-before)
 }
@@ -205,11 +206,12 @@ func (x *captureExit) flush() error {
 	return x.to(0, block, size)
 }
 
-// outputExit is the exit for a sink or dlq in a task. A block of its channel holds encoded records, followed by their
-// number in eight bytes.
+// outputExit is the exit for a sink or dlq in a task. A block of its channel holds encoded records, followed by a
+// number of rows in eight bytes. Only the sum of these numbers is exact, because encoding can delay the records.
 type outputExit struct {
-	enc files.Encoder
-	to  shuffle.Appender
+	enc   files.Encoder
+	early *files.EarlyEncoder // passes its output to add; may be nil
+	to    shuffle.Appender
 	byteSlot
 }
 
@@ -220,7 +222,17 @@ func (x *outputExit) slot() slot { return &byteSlot{} }
 
 func (x *outputExit) commit(_ context.Context, filled slot) error {
 	s := filled.(*byteSlot)
-	if x.buf, x.rows = append(x.buf, s.buf...), x.rows+s.rows; len(x.buf) < shuffle.BlockBytes {
+	x.rows += s.rows
+	if x.early == nil {
+		return x.add(s.buf)
+	}
+	_, err := x.early.Write(s.buf)
+	return err
+}
+
+func (x *outputExit) add(records []byte) error {
+	x.buf = append(x.buf, records...)
+	if len(x.buf) < shuffle.BlockBytes {
 		return nil
 	}
 	return x.flush()

@@ -64,6 +64,8 @@ type StageInfo struct {
 	// These say how the work of a blocking step can be divided. With Ranged, each task produces a range of the
 	// results. With Merged, the state is merged by key first. With Scanned, the step is an operator.Scanner.
 	Ranged, Merged, Scanned bool
+	// AnyOrder is true if the step is Merged, and no output depends on the order of its results.
+	AnyOrder bool
 
 	// Joins lists the joins that the stage's rows pass, in plan order.
 	Joins []JoinInfo
@@ -171,6 +173,7 @@ func (g *graph) describeStages(sources map[*block]*SourceInfo) (stages []StageIn
 			merger, merges := t.holder.Op.(operator.Merger)
 			scanner, scans := t.holder.Op.(operator.Scanner)
 			info.Merged, info.Scanned = merges && len(merger.MergeKeys()) > 0, scans && scanner.Scans()
+			info.AnyOrder = info.Merged && merger.CanIgnoreOrder() && !isOrderVisible(t.holder)
 		}
 		info.Volatile = t.holder != nil && t.holder.RunsUserCode()
 		for _, b := range s.steps {

@@ -39,9 +39,10 @@ type fileExit struct{ *files.PartWriter }
 
 func (x *fileExit) slot() slot { return &byteSlot{} }
 
-func (x *fileExit) commit(_ context.Context, s slot) error {
+func (x *fileExit) commit(_ context.Context, s slot) (err error) {
 	b := s.(*byteSlot)
-	return x.Append(b.buf, b.rows)
+	b.buf, err = x.HandOver(b.buf, b.rows)
+	return err
 }
 
 // streamExit is the exit for an output of a streaming run.

@@ -125,6 +125,8 @@ func (g *graph) plannedStages() (stages []PlannedStage) {
 			planned.Input, planned.Division = "stored rows of "+t.in.From, "as stored"
 		case info.Scanned:
 			planned.Input, planned.Division = "results of "+info.Name, "by range, with one scan of the arguments"
+		case info.AnyOrder:
+			planned.Input, planned.Division = "results of "+info.Name, "by key"
 		case info.Merged && !info.Ranged:
 			planned.Input, planned.Division = "results of "+info.Name, "by value, then one task"
 		case info.Merged:

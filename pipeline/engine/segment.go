@@ -221,19 +221,22 @@ func (t *taskRun) captureOutput(ctx context.Context, b *block) error {
 	if b.IsStaged() {
 		return t.blockError(b, t.captureStaged(ctx, b))
 	}
-	enc, err := t.encoderOf(b.Block)
+	out, err := t.outputOf(b)
 	if err == nil && b.Kind == plan.KindSink {
 		err = t.checkMask(b)
 	}
 	if err != nil {
 		return t.blockError(b, err)
 	}
-	b.exit = t.addExit(b, t.newOutputExit(b, enc))
+	b.exit = t.addExit(b, t.newOutputExit(b, &out))
 	return nil
 }
 
-func (t *taskRun) newOutputExit(b *block, enc files.Encoder) *outputExit {
-	x := &outputExit{enc: enc, to: t.appender(ChannelOutput.Of(b.Number))}
+func (t *taskRun) newOutputExit(b *block, out *files.Output) *outputExit {
+	x := &outputExit{enc: out.Encoder, to: t.appender(ChannelOutput.Of(b.Number))}
+	if t.Compact {
+		x.early = t.newEarlyEncoder(b, out, x.add)
+	}
 	t.flushes = append(t.flushes, x.flush)
 	return x
 }
@@ -253,7 +256,7 @@ const (
 func (t *taskRun) export(b *block) {
 	op := b.Op.(operator.Splitter)
 	t.openHolder(b, t.budget)
-	write := t.rowSink(ChannelState.Of(b.Number))
+	write := t.stateSink(b)
 	b.positions = t.positionsOf(b)
 	if len(op.Ranges()) == 0 {
 		op.Export(write)

@@ -91,6 +91,7 @@ const (
 	ChannelPieces                       // see Channel.Pieces; it belongs to another channel
 	ChannelFragments                    // fragments of a part, in order; see files.FragmentWriter
 	ChannelPart                         // the content of a part, if no Job.Parts has taken it
+	ChannelUndivided                    // the name under which a task opens partition 0 of a ChannelState with Buckets
 )
 
 // Processes of different releases exchange channel numbers, so a new kind must not change those of the older ones.
@@ -129,6 +130,8 @@ type Task struct {
 	// Channel is the input of the kinds that name it. For a TaskRun that starts at a step, it is ChannelLeft,
 	// ChannelState, ChannelMerged or ChannelEdge.
 	Channel Channel `json:",omitempty"`
+	// Compact lets the task write its outputs in smaller forms, which a process of release 0.4 cannot read.
+	Compact bool `json:",omitempty"`
 	// Partitions is the number of partitions to write.
 	Partitions int `json:",omitempty"`
 	// PieceBytes makes a TaskRun write its rows in pieces of this size. Channels are the outputs of a TaskPiece.
@@ -139,6 +142,10 @@ type Task struct {
 	// partitions of its ChannelRecords.
 	Ordinal, Buckets int        `json:",omitempty"`
 	Chunk            *ChunkPlan `json:",omitempty"`
+	// StateBuckets says how a TaskRun divides the ChannelState of blocking steps, by block. Keep is set for a task that
+	// merges a range of such buckets.
+	StateBuckets map[int]Buckets `json:",omitempty"`
+	Keep         BucketRange     `json:",omitzero"`
 	// Epoch makes a TaskStore that writes ChannelPart another task in each attempt of a slice, because only the
 	// slice's own process can pass that on.
 	Epoch uint64 `json:",omitempty"`
@@ -154,6 +161,8 @@ type Task struct {
 	Unmatched   bool `json:",omitempty"`
 	// Scanned is true if the task starts at an operator.Scanner, and reads ChannelScanned too.
 	Scanned bool `json:",omitempty"`
+	// AnyOrder is true if the task starts at an operator.Merger, and reads the groups of some keys; see StageInfo.AnyOrder.
+	AnyOrder bool `json:",omitempty"`
 }
 
 // TaskIO connects a task to the outputs of earlier tasks, and stores its own.
@@ -178,6 +187,8 @@ type TaskResult struct {
 	SawData bool `json:",omitempty"`
 	// FileNotes holds the notes about the files of a source, which are not in Notes.
 	FileNotes []files.FileNotes `json:",omitempty"`
+	// Bucketed lists the channels that the task has divided into Task.StateBuckets.
+	Bucketed []Channel `json:",omitempty"`
 	// Sinks holds what the task has done for outputs, by block.
 	Sinks map[int]SinkResult `json:",omitempty"`
 }
@@ -335,8 +346,10 @@ func (t *taskRun) appender(c Channel) shuffle.Appender {
 	}
 }
 
+func (t *taskRun) encoding() shuffle.Encoding { return shuffle.Encoding{SharesTexts: t.Compact} }
+
 func (t *taskRun) rowWriter(c Channel) *shuffle.RowWriter {
-	w := &shuffle.RowWriter{To: t.appender(c)}
+	w := &shuffle.RowWriter{To: t.appender(c), Encoding: t.encoding()}
 	t.flushes = append(t.flushes, w.Flush)
 	return w
 }
@@ -348,7 +361,7 @@ func (t *taskRun) rowSink(c Channel) operator.Sink {
 }
 
 func (t *taskRun) partitioner(c Channel, route shuffle.Router) *shuffle.Partitioner {
-	p := shuffle.NewPartitioner(t.appender(c), t.Partitions, route)
+	p := shuffle.NewPartitioner(t.appender(c), t.encoding(), t.Partitions, route)
 	t.flushes = append(t.flushes, p.Flush)
 	return p
 }
@@ -402,7 +415,7 @@ func (t *taskRun) merge(ctx context.Context, b *block) error {
 		}
 	}
 	out = t.partitioner(merged, shuffle.ByRange(keys, bounds))
-	if err := t.load(ctx, b, ChannelState.Of(b.Number)); err != nil {
+	if err := t.importState(ctx, b, ChannelState.Of(b.Number)); err != nil {
 		return err
 	}
 	return t.runBetweenStages(b, func(*countDelta) error { return op.Seal(ctx) })

@@ -50,10 +50,13 @@ func (t *taskRun) scan(ctx context.Context, b *block) error {
 // loadState loads the input of a TaskRun that starts with the results of a blocking step.
 func (t *taskRun) loadState(ctx context.Context, b *block) error {
 	t.openHolder(b, t.budget)
+	if t.AnyOrder {
+		b.Op.(operator.Merger).IgnoreOrder()
+	}
 	if t.Scanned {
 		if err := t.copyInput(ChannelScanned.Of(b.Number), b.Op.(operator.Scanner).ImportResults()); err != nil {
 			return err
 		}
 	}
-	return t.load(ctx, b, t.Channel)
+	return t.importState(ctx, b, t.Channel)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
+	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -93,7 +94,11 @@ func (r *Run) outputOf(b *block) (files.Output, error) {
 		return files.Output{}, err
 	}
 	uri, err := r.job.Env.Expand(b.URI)
-	return files.Output{Block: b.Block.Block, URI: uri, Encoder: enc, Scratch: r.job.Scratch}, err
+	out := files.Output{Block: b.Block.Block, URI: uri, Encoder: enc, Scratch: r.job.Scratch}
+	if r.task != nil {
+		out.Account = &spill.Account{Budget: r.task.budget}
+	}
+	return out, err
 }
 
 func (t *taskRun) setSinkResult(b *block, result SinkResult) {
@@ -103,10 +108,13 @@ func (t *taskRun) setSinkResult(b *block, result SinkResult) {
 	t.result.Sinks[b.Number] = result
 }
 
+// handOverFunc writes records, and may keep their memory. It returns an empty buffer that the caller owns instead.
+type handOverFunc func(records []byte) (spare []byte, _ error)
+
 // stagedExit is the exit for a staged sink in a task.
 type stagedExit struct {
 	sink  *files.StagedSink
-	write func(records []byte) error
+	write handOverFunc
 	copy  *outputExit // may be nil
 }
 
@@ -115,13 +123,15 @@ func (x *stagedExit) Encoder() files.Encoder { return x.sink.Encoder }
 
 func (x *stagedExit) slot() slot { return &byteSlot{} }
 
-func (x *stagedExit) commit(ctx context.Context, filled slot) error {
+func (x *stagedExit) commit(ctx context.Context, filled slot) (err error) {
 	if x.copy != nil {
 		if err := x.copy.commit(ctx, filled); err != nil {
 			return err
 		}
 	}
-	return x.write(filled.(*byteSlot).buf)
+	s := filled.(*byteSlot)
+	s.buf, err = x.write(s.buf)
+	return err
 }
 
 // captureStaged directs the records of a staged sink to its connector or to its channel.
@@ -136,14 +146,10 @@ func (t *taskRun) captureStaged(ctx context.Context, b *block) error {
 	x := &stagedExit{sink: sink}
 	b.exit = t.addExit(b, x)
 	if b.KeepsCopy() && !sink.SharesEncoding() {
-		x.copy = t.newOutputExit(b, sink.Encoder)
+		x.copy = t.newOutputExit(b, &sink.Output)
 	}
 	if b.HasIndependentFiles() {
-		w := t.newStagedWriter(ctx, b, sink, false)
-		x.write = func(records []byte) error {
-			_, err := w.Write(records)
-			return err
-		}
+		x.write = t.newStagedWriter(ctx, b, sink, false).HandOver
 		return nil
 	}
 	x.write = t.encodeEarly(b, &sink.Output)
@@ -151,19 +157,24 @@ func (t *taskRun) captureStaged(ctx context.Context, b *block) error {
 }
 
 // encodeEarly is like bucketRecords, but encodes the records first if it can; see files.EarlyEncoder.
-func (t *taskRun) encodeEarly(b *block, out *files.Output) func(records []byte) error {
+func (t *taskRun) encodeEarly(b *block, out *files.Output) handOverFunc {
 	var toBuckets func(records []byte) error
-	enc := out.NewEarlyEncoder(func(records []byte) error { return toBuckets(records) })
-	if enc == nil {
-		return t.bucketRecords(b, out, t.Buckets)
-	}
-	t.discards = append(t.discards, enc.Discard)
-	t.flushes = append(t.flushes, func() error { return t.blockError(b, enc.Finish()) })
+	enc := t.newEarlyEncoder(b, out, func(records []byte) error { return toBuckets(records) })
 	toBuckets = t.bucketRecords(b, out, t.Buckets) // Its flush must come later.
-	return func(records []byte) error {
-		_, err := enc.Write(records)
-		return err
+	if enc == nil {
+		return func(records []byte) ([]byte, error) { return records[:0], toBuckets(records) }
 	}
+	return enc.HandOver
+}
+
+// newEarlyEncoder is like files.Output.NewEarlyEncoder. The encoder ends with the task.
+func (t *taskRun) newEarlyEncoder(b *block, out *files.Output, to func(records []byte) error) *files.EarlyEncoder {
+	enc := out.NewEarlyEncoder(to)
+	if enc != nil {
+		t.discards = append(t.discards, enc.Discard)
+		t.flushes = append(t.flushes, func() error { return t.blockError(b, enc.Finish()) })
+	}
+	return enc
 }
 
 // bucketRecords returns a function that divides records among n partitions of ChannelRecords.
@@ -206,9 +217,12 @@ func (w *bucketWriter) add(bucket int, records []byte) error {
 	if len(records) == 0 {
 		return nil
 	}
+	w.sizes[bucket] += int64(len(records))
+	if len(w.pending[bucket]) == 0 && len(records) >= shuffle.BlockBytes {
+		return w.to(bucket, records, shuffle.Size{Bytes: int64(len(records))})
+	}
 	w.pending[bucket] = append(w.pending[bucket], records...)
 	w.buffered += len(records)
-	w.sizes[bucket] += int64(len(records))
 	if w.buffered >= maxBucketedBytes {
 		return w.flush()
 	}
@@ -314,6 +328,11 @@ func (t *taskRun) uploadChunk(ctx context.Context, b *block, sink *files.StagedS
 			return err
 		}
 	}
+	var size int
+	for _, segment := range t.Chunk.Segments {
+		size += int(segment.Bytes)
+	}
+	chunk.Data = files.GrowChunk(chunk.Data, size, size+size/4)
 	var index []byte
 	for i, segment := range t.Chunk.Segments {
 		to := &chunk.Data

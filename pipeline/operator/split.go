@@ -35,6 +35,10 @@ type Merger interface {
 	ExportMerged(sink Sink) []vector.SortKey
 	// ImportMerged is like Import, for merged rows. It is called even if the task's range has none.
 	ImportMerged() Sink
+	// CanIgnoreOrder reports whether the step's results are those of any division by MergeKeys, apart from their order.
+	CanIgnoreOrder() bool
+	// IgnoreOrder lets Drain emit the results in any order. It is called before Import.
+	IgnoreOrder()
 }
 
 // Scanner is a Splitter whose result for a row may depend on the rows of other ranges. The ranges are sorted
@@ -65,6 +69,8 @@ type Matcher interface {
 	KeyedInputs // a cross join has no keys
 	// KeepsRight reports whether the join emits the unmatched rows of its second input.
 	KeepsRight() bool
+	// IgnoresRightOrder reports whether the results are the same for any order of the second input.
+	IgnoresRightOrder() bool
 	// FilterByKeys indexes a batch that consists of the first input's key columns. Each call of the result returns a
 	// function for one worker, which selects the rows of the second input that have one of these keys.
 	FilterByKeys(ctx context.Context, keys *vector.Batch) (func() func(right *vector.Batch) []int32, error)

@@ -8,26 +8,43 @@ import (
 
 // produceResults runs the segment that starts with the results of a blocking step.
 func (p *stagePlan) produceResults() (err error) {
-	info := p.info
-	work, inputs := engine.Task{Block: info.Block, Channel: info.Input}, []Input{{Channel: info.Input, Parts: p.written(info.Input)}}
+	info, state := p.info, p.written(p.info.Input)
+	work := engine.Task{Block: info.Block, Channel: info.Input}
 	partitions := 1
 	if info.Ranged || info.Merged {
-		partitions = min(p.partitionsFor(inputs[0].Parts), p.decide(p.maxWriters(work, inputs[0].Parts)))
+		partitions = min(p.partitionsFor(state), p.decide(p.maxWriters(work, state)))
 	}
 	calls := p.slice.division.Calls(info.Block)
 	partitions = cmp.Or(calls, partitions)
-	if partitions > 1 {
-		if inputs, err = p.divideState(inputs[0].Parts, partitions); err != nil {
-			return err
-		}
-		work.Channel, work.Scanned = inputs[0].Channel, info.Scanned
+	var tasks []task
+	switch {
+	case partitions == 1:
+		tasks = []task{{Task: work, inputs: []Input{p.wholeState(state)}}}
+	case info.AnyOrder:
+		work.AnyOrder = true
+		tasks, err = p.tasksByKey(work, state, partitions)
+	default:
+		tasks, err = p.tasksByRange(work, state, partitions)
 	}
-	if info.Merged && !info.Ranged {
-		partitions = 1
+	if err != nil {
+		return err
 	}
-	s := p.segment("finish "+info.Name, -1, partitionTasks(work, partitions, inputs...))
+	s := p.segment("finish "+info.Name, -1, tasks)
 	s.exclusive = calls > 0
 	return p.await(s)
+}
+
+// tasksByRange returns a task for each range of a blocking step's results.
+func (p *stagePlan) tasksByRange(work engine.Task, state dataset, partitions int) ([]task, error) {
+	inputs, err := p.divideState(state, partitions)
+	if err != nil {
+		return nil, err
+	}
+	if !p.info.Ranged && p.info.Merged {
+		partitions = 1
+	}
+	work.Channel, work.Scanned = inputs[0].Channel, p.info.Scanned
+	return partitionTasks(work, partitions, inputs...), nil
 }
 
 // divideState divides the state of a blocking step into ranges of its results. It returns the inputs of their tasks.
@@ -58,13 +75,12 @@ func (p *stagePlan) divideState(state dataset, partitions int) (_ []Input, err e
 // mergeGroups merges the state of an operator.Merger by key.
 func (p *stagePlan) mergeGroups(work engine.Task, state dataset, bounds []Input) ([]Input, error) {
 	info := p.info
-	work.Kind = engine.TaskHash
-	state, err := p.rewrite("partition the groups of "+info.Name, work, info.Input, info.Input, p.group(state))
+	work.Kind = engine.TaskMerge
+	tasks, err := p.tasksByKey(work, state, work.Partitions)
 	if err != nil {
 		return nil, err
 	}
-	work.Kind = engine.TaskMerge
-	merge := &stage{name: "merge the groups of " + info.Name, tasks: partitionTasks(work, work.Partitions, Input{Channel: info.Input, Parts: state})}
+	merge := &stage{name: "merge the groups of " + info.Name, tasks: tasks}
 	for i := range merge.tasks {
 		merge.tasks[i].inputs = append(merge.tasks[i].inputs, bounds...)
 	}

@@ -17,8 +17,10 @@ func (c *Coordinator) add(s *stage) error {
 	s.number, s.remaining, s.began, s.locations = len(c.stages), len(s.tasks), time.Now(), map[engine.Channel]*Locations{}
 	s.exclusive = s.exclusive || s.pinned()
 	s.volatile = s.volatile || s.exclusive // see engine.RunTask
+	isOneRelease := !slices.ContainsFunc(c.slices, func(sl *planSlice) bool { return sl.home.Description.Protocol != protocol })
 	for i := range s.tasks {
 		s.tasks[i].Index, s.tasks[i].Count = i, len(s.tasks)
+		s.tasks[i].Compact = isOneRelease
 		c.numberWriter(s, i)
 	}
 	c.stages = append(c.stages, s)
@@ -254,7 +256,8 @@ const (
 func (c *Coordinator) copyOutputs(ctx context.Context, m *member, req *Request, o *outcome, small bool) {
 	for channel, size := range o.Bytes {
 		kind := engine.Channel(channel).Kind()
-		unpartitioned := req.Task.Kind == engine.TaskRun && kind != engine.ChannelMatched && kind != engine.ChannelRecords && kind != engine.ChannelPieces
+		unpartitioned := req.Task.Kind == engine.TaskRun && kind != engine.ChannelMatched && kind != engine.ChannelRecords && kind != engine.ChannelPieces &&
+			!slices.Contains(o.Result.Bucketed, engine.Channel(channel))
 		if c.keeps(m.slice, engine.Channel(channel), size) || small && size <= min(smallOutput, c.cfg.TaskBytes/64) && unpartitioned {
 			o.copied = append(o.copied, shuffle.ID{Stage: int32(req.Stage), Task: int32(req.Task.Index), Attempt: int32(req.Attempt), Channel: int32(channel)})
 			o.RemoteBytes += size

@@ -17,7 +17,8 @@
 //
 //   - The outputs have the same rows, in the same order, as those of the undivided slice. The counts are equal too.
 //     Dead letters are the same, but may be in another order. None of this depends on the number of workers. The
-//     exception is a step of user code with @parallel(key=), which keeps only the order within each key.
+//     exceptions are a step of user code with @parallel(key=), which keeps only the order within each key, and a table
+//     with plan.Staging.IgnoresOrder.
 //   - A run fails if the undivided slice would. If several rows fail it, the error may name a later one, because all
 //     rows pass the steps before a looked-up join first. max_rejected= is checked after the whole source is read.
 //   - Only one attempt of a task counts. Every task that reads a task's output reads equal rows, even if a Go step
@@ -33,8 +34,9 @@
 //   - A join never moves the rows of its first input. A small second input is sent to every process. Otherwise each
 //     task sends its distinct keys to the partitions of the second input, and receives the matching rows. A key that
 //     half of the rows have is therefore looked up once by each task, and causes no skew.
-//   - A blocking step exports its state with the rows' positions. Groups are merged by the hash of their key. The
-//     results are then divided into ranges of whatever determines their order, using a sample.
+//   - A blocking step exports its state with the rows' positions. Groups are merged by the hash of their key (buckets.go). The
+//     results are then divided into ranges of whatever determines their order, using a sample. That second shuffle is
+//     omitted if no output depends on the order (engine.StageInfo.AnyOrder).
 //
 // Hashing both inputs of a join, as most engines do, was rejected because restoring the order would take a second
 // shuffle of all columns.

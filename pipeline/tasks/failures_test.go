@@ -153,7 +153,7 @@ func TestCutOffWorkerReturns(t *testing.T) {
 		h := hooksOf(intercept(from, to, client))
 		run := h.run
 		h.run = func(ctx context.Context, req *tasks.Request, started func()) (*tasks.Response, error) {
-			if req.Task.Kind == engine.TaskMerge {
+			if req.Task.Channel.Kind() == engine.ChannelMerged {
 				returned.Store(true)
 			}
 			return run(ctx, req, started)

@@ -33,6 +33,8 @@ type planSlice struct {
 	first, last int
 	// lastReader holds the position of the last engine stage that reads each channel that the slice writes.
 	lastReader map[engine.Channel]int
+	// stateBuckets has an entry for each merging step whose state some stage writes, by block. It may be zero.
+	stateBuckets map[int]engine.Buckets
 
 	pool             plan.Pool
 	hasGPUs, usesLLM bool
@@ -76,7 +78,7 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 		}
 		sl := &planSlice{
 			name: p.Name, home: c.addMember(peer, c.local.client(peer)),
-			lastReader: map[engine.Channel]int{}, rightGroups: map[int][]dataset{}, keyedRows: map[int]dataset{},
+			lastReader: map[engine.Channel]int{}, rightGroups: map[int][]dataset{}, keyedRows: map[int]dataset{}, stateBuckets: map[int]engine.Buckets{},
 		}
 		sl.describePool(job.Plan, p)
 		sl.home.slice, c.slices = sl, append(c.slices, sl)

@@ -236,7 +236,9 @@ func (p *stagePlan) segment(name string, from int, tasks []task) *stage {
 	for i := range tasks {
 		tasks[i].Stage, tasks[i].Cuts, tasks[i].inputs = p.current-p.slice.first, p.cuts, append(tasks[i].inputs, common...)
 	}
-	return &stage{name: name, choice: strings.Join(choices, "; "), tasks: tasks, writes: p.slice.division.Writes(&tasks[0].Task), volatile: p.info.Volatile}
+	s := &stage{name: name, choice: strings.Join(choices, "; "), tasks: tasks, writes: p.slice.division.Writes(&tasks[0].Task), volatile: p.info.Volatile}
+	p.chooseBuckets(s)
+	return s
 }
 
 func (p *stagePlan) readSource() error {

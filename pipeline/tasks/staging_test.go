@@ -39,6 +39,7 @@ type strictStore struct {
 	manifests        taskstest.Manifests
 	// refusesAfter is the number of calls of Stage that succeed, or 0 for all.
 	refusesAfter int
+	ignoresOrder bool
 
 	mu      sync.Mutex
 	uploads []map[int][]byte
@@ -127,6 +128,7 @@ func (s *strictStore) run(p *plan.Plan, dir string, program engine.Program, c *t
 	for i := range p.Blocks {
 		if b := &p.Blocks[i]; b.Kind == plan.KindSink {
 			staging := tinyChunks
+			staging.IgnoresOrder = s.ignoresOrder
 			staging.KeepsCopy = keepsCopy && !strings.Contains(b.URI, "NUMBER")
 			b.URI, b.Connector = strings.NewReplacer("file://", "store://", "NUMBER", plan.FileNumber).Replace(b.URI), &plan.ConnectorInfo{Staging: &staging}
 		}

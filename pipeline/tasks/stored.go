@@ -13,8 +13,8 @@ import (
 // storedOutput is a sink or dlq whose part holds its rows, and goes to the artifact store.
 //
 // The coordinator collects the records of a small output while the tasks end, so it needs no further stage. Those of a
-// large output stay where they are. Tasks encode them, and further tasks each stream a range of the results to the
-// store, as a part.
+// large output stay where they are. Tasks encode what their producers have not (files.EarlyEncoder), and further
+// tasks each stream a range of the results to the store, as a part.
 //
 // Unlike those of a stagedSink, these stages read all outputs of the earlier tasks, even the empty ones. They therefore
 // stay valid if a repeated task produces other rows.

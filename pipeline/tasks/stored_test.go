@@ -178,3 +178,25 @@ func TestSmallOutputNeedsNoStage(t *testing.T) {
 		t.Errorf("want only the stage that reads: %+v", c.Report.Stages)
 	}
 }
+
+// The tasks that produce the rows of a stored Parquet file also encode its row groups, so no other task sees their rows.
+func TestStoredParquetIsEncodedEarly(t *testing.T) {
+	dir := t.TempDir()
+	const rows = 24_000
+	wide := `@step("derive", wide="'` + strings.Repeat("wide ", 80) + `' + string(id % 7)")`
+	writeFile(t, dir, "ids.csv", lines("id,part", rows, func(i int) string { return fmt.Sprint(i, ",", i%4) }))
+	compress := strings.Replace(pipeline(`@source("file://ids.csv")`), "out/rows.csv", "ids/{part}.csv.gz", 1) // so that no file is divided
+	if r := run(t, compileIn(t, dir, compress), dir, stock.Program(), nil, 0); r.err != nil {
+		t.Fatal(r.err)
+	}
+	dsl := pipeline(`@source("file://ids/*.csv.gz")`, wide)
+	want := run(t, compileIn(t, dir, dsl), dir, stock.Program(), nil, 0).files["rows.csv"]
+	c := &taskstest.Cluster{Workers: 3, TaskBytes: 8 << 10, FailureRate: 0.005}
+	res := runStreamed(t, compileIn(t, dir, strings.Replace(dsl, "out/rows.csv", "all.parquet", 1)), dir, stock.Program(), c)
+	if rowsOf(t, dir, "all.parquet") != want || res.Outputs[0].Rows != rows {
+		t.Errorf("the %d rows differ from those of an undivided run", res.Outputs[0].Rows)
+	}
+	if read := c.Report.Stages[0]; read.Tasks < 2 || tasksOfStage(c, "store out") != 1 || read.ShuffledBytes > int64(len(want))/10 {
+		t.Errorf("the tasks have written %d bytes for %d bytes of rows: %+v", read.ShuffledBytes, len(want), read)
+	}
+}

@@ -27,7 +27,7 @@ type Stager interface {
 	Stage(ctx context.Context, e Endpoint, id string, chunks []Chunk) ([]Receipt, error)
 	// Commit publishes the chunks that have these receipts, and discards all others that were staged under id. The
 	// receipts may be empty. Like Publish, it is retried until it returns nil, and a repeated call adds nothing.
-	// The receipts of a table are in the order of their rows.
+	// The receipts of a table are in the order of their rows, unless Staging.IgnoresOrder is set.
 	Commit(ctx context.Context, e Endpoint, id string, receipts []Receipt) error
 	// Abort discards everything that was staged under id. It is never called while a Commit may still take effect.
 	Abort(ctx context.Context, e Endpoint, id string) error
@@ -42,6 +42,8 @@ type Staging struct {
 	MinChunkBytes int64 `json:"min_chunk_bytes,omitempty"`
 	// PrefersPublish means that staging is slower than Publish unless several nodes share it. A local run then uses Publish.
 	PrefersPublish bool `json:"prefers_publish,omitempty"`
+	// IgnoresOrder means that the sink is a table whose content does not depend on the order of its rows.
+	IgnoresOrder bool `json:"ignores_order,omitempty"`
 }
 
 // FileNumber is the placeholder in a sink's URI for the number of a file. A connector that sets Facts.Files and
@@ -116,7 +118,7 @@ func (s *service) readChunks(req *wire.Request) error {
 		size += c.Size
 	}
 	if cap(s.chunkData) < size {
-		s.chunkData = make([]byte, size)
+		s.chunkData = make([]byte, size, size+size/4) // The next request may be a little larger.
 	}
 	data := s.chunkData[:size]
 	if _, err := io.ReadFull(io.MultiReader(s.requests.Buffered(), s.in), data); err != nil {

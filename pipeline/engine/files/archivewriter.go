@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"io"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -94,46 +95,58 @@ func (f *archiveWriter) startSorting() error {
 func (f *archiveWriter) flushLargest() error {
 	bySize := slices.Clone(f.order)
 	slices.SortStableFunc(bySize, func(a, b *outFile) int { return b.records.Len() - a.records.Len() })
-	for _, o := range bySize {
-		if f.buffered <= maxBufferedBytes/2 {
-			break
+	n := 0
+	for rest := f.buffered; rest > maxBufferedBytes/2; n++ {
+		rest -= bySize[n].records.Len()
+	}
+	return f.flushFiles(bySize[:n], false)
+}
+
+// flushFiles writes the buffered records of some files to the archive. If last is set, it also finishes the files.
+func (f *archiveWriter) flushFiles(all []*outFile, last bool) error {
+	for _, o := range all {
+		f.buffered -= o.records.Len()
+	}
+	encoders := min(runtime.GOMAXPROCS(0), fileConcurrency)
+	if _, isColumnar := f.enc.Encoder.(*columnEncoder); !isColumnar { // Workers have encoded the lines already.
+		encoders = 1
+	}
+	if err := concurrently(encoders, len(all), func(i int) error { return f.encode(all[i], last) }); err != nil {
+		return err
+	}
+	for _, o := range all {
+		text, err := f.compress(o.encoded.Bytes())
+		o.encoded = bytes.Buffer{}
+		if err == nil && len(text) > 0 {
+			err = writeEntry(f.tar, o.name, text)
 		}
-		if err := f.flushFile(o, false); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// flushFile writes a file's buffered records to the archive. If last is set, it also finishes the file.
-func (f *archiveWriter) flushFile(o *outFile, last bool) error {
+// encode moves the records of a file to outFile.encoded. It may be called concurrently for different files.
+func (f *archiveWriter) encode(o *outFile, last bool) (err error) {
 	if o.file == nil {
-		var err error
 		if o.file, err = f.enc.open(&o.encoded); err != nil {
 			return err
 		}
 	}
-	f.buffered -= o.records.Len()
 	if _, err := o.records.WriteTo(o.file); err != nil {
 		return err
 	}
 	o.records = bytes.Buffer{}
-	if c, ok := o.file.(*columnFileWriter); ok && !last {
-		if err := c.Flush(); err != nil {
-			return err
-		}
-	} else if last {
-		if err := o.file.Close(); err != nil {
-			return err
-		}
+	file := o.file
+	if last {
 		o.file = nil
+		return file.Close()
 	}
-	text, err := f.compress(o.encoded.Bytes())
-	o.encoded = bytes.Buffer{}
-	if err != nil || len(text) == 0 {
-		return err
+	if columns, ok := file.(*columnFileWriter); ok {
+		return columns.Flush()
 	}
-	return writeEntry(f.tar, o.name, text)
+	return nil
 }
 
 // writeEntry appends content to a file in an archive.
@@ -172,7 +185,7 @@ func (f *archiveWriter) writeSorted() error {
 	var o *outFile
 	err := f.sorter.drain(func(name, records []byte) error {
 		if o != nil && o.name != string(name) {
-			if err := f.flushFile(o, true); err != nil {
+			if err := f.flushFiles([]*outFile{o}, true); err != nil {
 				return err
 			}
 			o = nil
@@ -186,12 +199,12 @@ func (f *archiveWriter) writeSorted() error {
 		if f.buffered += len(records); f.buffered < maxBufferedBytes {
 			return nil
 		}
-		return f.flushFile(o, false)
+		return f.flushFiles([]*outFile{o}, false)
 	})
 	if err != nil || o == nil {
 		return err
 	}
-	return f.flushFile(o, true)
+	return f.flushFiles([]*outFile{o}, true)
 }
 
 // Close implements io.Closer.
@@ -201,10 +214,8 @@ func (f *archiveWriter) Close() error {
 			return err
 		}
 	}
-	for _, o := range f.order {
-		if err := f.flushFile(o, true); err != nil {
-			return err
-		}
+	if err := f.flushFiles(f.order, true); err != nil {
+		return err
 	}
 	if f.isPartial {
 		return nil

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"bytes"
 	"encoding/binary"
 	"io"
 	"math"
@@ -25,7 +26,7 @@ type EarlyEncoder struct {
 	to func(records []byte) error
 
 	uri     string
-	held    []byte         // the first records of the file, until there are enough
+	held    bytes.Buffer   // the first records of the file, until there are enough
 	segment io.WriteCloser // nil until then
 	content []byte         // of the next row group
 	piece   []byte
@@ -41,24 +42,23 @@ func (s *Output) NewEarlyEncoder(to func(records []byte) error) *EarlyEncoder {
 	return e
 }
 
-func (e *EarlyEncoder) add(uri string, records []byte) error {
+func (e *EarlyEncoder) writerFor(uri string, size int) (io.Writer, error) {
 	if uri != e.uri {
 		if err := e.endFile(); err != nil {
-			return err
+			return nil, err
 		}
 		e.uri = uri
 	}
-	if e.segment == nil {
-		e.held = append(e.held, records...)
-		if len(e.held) < min(minEncodedBytes, e.output.segmentBytes()) {
-			return nil
-		}
-		enc, joinable := e.output.joinableFormat()
-		e.segment = &columnFileWriter{joinable.CreateSegment(writerFunc(e.appendContent), writerFunc(e.emitGroup), enc.fields)}
-		records, e.held = e.held, e.held[:0]
+	if e.segment != nil {
+		return e.segment, nil
 	}
-	_, err := e.segment.Write(records)
-	return err
+	if e.held.Len()+size < min(minEncodedBytes, e.output.segmentBytes()) {
+		return &e.held, nil
+	}
+	enc, joinable := e.output.joinableFormat()
+	e.segment = &columnFileWriter{joinable.CreateSegment(writerFunc(e.appendContent), writerFunc(e.emitGroup), enc.fields)}
+	_, err := e.held.WriteTo(e.segment)
+	return e.segment, err
 }
 
 func (e *EarlyEncoder) appendContent(p []byte) error {
@@ -88,11 +88,11 @@ func (e *EarlyEncoder) endFile() error {
 		e.segment = nil
 		return segment.Close()
 	}
-	if len(e.held) == 0 {
+	if e.held.Len() == 0 {
 		return nil
 	}
-	e.piece = append(e.startPiece(len(e.held)), e.held...)
-	e.held = e.held[:0]
+	e.piece = append(e.startPiece(e.held.Len()), e.held.Bytes()...)
+	e.held.Reset()
 	return e.to(e.piece)
 }
 

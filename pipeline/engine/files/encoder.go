@@ -156,22 +156,26 @@ type columnFileWriter struct{ format.ColumnWriter }
 
 // Write implements io.Writer.
 func (p *columnFileWriter) Write(data []byte) (int, error) {
-	for b := data; len(b) > 0; {
-		if len(b) < batchHeaderSize {
-			return 0, errs.E(errs.Internal, "write columns", "%d trailing bytes", len(b))
-		}
-		rows, size := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
-		b = b[batchHeaderSize:]
-		var err error
-		if rows == encodedGroup {
-			err = p.appendGroup(b[:size])
-		} else {
-			err = p.ColumnWriter.Write(b[:size], int(rows))
-		}
-		if err != nil {
-			return 0, err
-		}
-		b = b[size:]
+	if err := p.eachBatch(data, p.ColumnWriter.Write); err != nil {
+		return 0, err
 	}
 	return len(data), nil
+}
+
+// eachBatch passes the batches of rows in data to write, and appends the row groups between them.
+func (p *columnFileWriter) eachBatch(data []byte, write func(columns []byte, rows int) error) (err error) {
+	for len(data) > 0 && err == nil {
+		if len(data) < batchHeaderSize {
+			return errs.E(errs.Internal, "write columns", "%d trailing bytes", len(data))
+		}
+		rows, size := binary.LittleEndian.Uint32(data), binary.LittleEndian.Uint32(data[4:])
+		body := data[batchHeaderSize:][:size]
+		data = data[batchHeaderSize+len(body):]
+		if rows == encodedGroup {
+			err = p.appendGroup(body)
+		} else {
+			err = write(body, int(rows))
+		}
+	}
+	return err
 }

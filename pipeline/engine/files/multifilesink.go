@@ -95,7 +95,7 @@ func (s *MultiFileSink) prepare(ctx context.Context, archive *os.File, size int6
 		s.size += f.Size
 	}
 	s.files, s.fileSystems = make([]stagedFile, len(contents)), map[uint64]string{}
-	err = concurrently(len(contents), func(i int) (err error) {
+	err = concurrently(fileConcurrency, len(contents), func(i int) (err error) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -110,13 +110,16 @@ func (s *MultiFileSink) prepare(ctx context.Context, archive *os.File, size int6
 	return s.syncFileSystems(op)
 }
 
-// concurrently calls do for the numbers 0 to n-1, several at a time. It stops after the first error.
-func concurrently(n int, do func(i int) error) error {
+// concurrently calls do for the numbers 0 to n-1, up to limit at a time. It stops after the first error.
+func concurrently(limit, n int, do func(i int) error) error {
+	if n == 1 {
+		return do(0)
+	}
 	var (
 		wg   sync.WaitGroup
 		next atomic.Int64
 	)
-	failures := make([]error, min(fileConcurrency, n))
+	failures := make([]error, min(limit, n))
 	for worker := range failures {
 		wg.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
@@ -214,7 +217,7 @@ func (s *MultiFileSink) Targets() []string {
 // Commit implements Sink.
 func (s *MultiFileSink) Commit(context.Context, Token) error {
 	s.createdDirs = nil
-	if err := concurrently(len(s.files), func(i int) error { return s.files[i].publish() }); err != nil {
+	if err := concurrently(fileConcurrency, len(s.files), func(i int) error { return s.files[i].publish() }); err != nil {
 		return err
 	}
 	if err := s.syncDirs(); err != nil {
@@ -250,7 +253,7 @@ func (s *MultiFileSink) syncDirs() error {
 		distinct[filepath.Dir(target)] = true
 	}
 	dirs := slices.Collect(maps.Keys(distinct))
-	if err := concurrently(len(dirs), func(i int) error { return fsx.SyncDir(dirs[i]) }); err != nil {
+	if err := concurrently(fileConcurrency, len(dirs), func(i int) error { return fsx.SyncDir(dirs[i]) }); err != nil {
 		return WrapError(op, err)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/pipeline/spill"
 )
 
 // Output is a sink or dlq whose records several tasks can turn into files.
@@ -16,6 +17,8 @@ type Output struct {
 	URI     string        // with its parameters expanded
 	Encoder Encoder       // nil for a dlq
 	Scratch scratch.Space // nil means memory
+	// Account lends the memory in which records are sorted by file, beyond a few megabytes. It may be nil.
+	Account *spill.Account
 }
 
 // contentEncoder returns the encoder of a single file.
@@ -47,8 +50,9 @@ func (s *Output) RecordsByBucket(data []byte, n int, yield func(bucket int, data
 
 // fileSequence receives the records of one file after another.
 type fileSequence interface {
-	// add appends records to the file with the given URI, which ends the previous file if that is another one.
-	add(uri string, records []byte) error
+	// writerFor returns the writer for the next size bytes of records of the file with the given URI. It ends the previous file if
+	// that is another one.
+	writerFor(uri string, size int) (io.Writer, error)
 }
 
 // fileGrouper passes the output of a sink's encoder to a fileSequence. The records of a sink with many files are
@@ -62,7 +66,7 @@ type fileGrouper struct {
 func (s *Output) newGrouper(to fileSequence) fileGrouper {
 	g := fileGrouper{output: s, to: to}
 	if len(s.Block.Files) > 0 {
-		g.sorter = &pieceSorter{space: cmp.Or(s.Scratch, scratch.Memory()), runBytes: maxBufferedBytes, fanIn: maxMergedRuns}
+		g.sorter = &pieceSorter{space: cmp.Or(s.Scratch, scratch.Memory()), account: s.Account, runBytes: maxBufferedBytes, fanIn: maxMergedRuns}
 	}
 	return g
 }
@@ -72,7 +76,7 @@ var _ io.Writer = fileGrouper{}
 // Write implements io.Writer.
 func (g fileGrouper) Write(data []byte) (int, error) {
 	if g.sorter == nil && len(data) > 0 {
-		return len(data), g.to.add(g.output.URI, data)
+		return len(data), g.add(g.output.URI, data)
 	}
 	for rest := data; len(rest) > 0; {
 		var name, records []byte
@@ -84,13 +88,27 @@ func (g fileGrouper) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
+func (g fileGrouper) add(uri string, records []byte) error {
+	file, err := g.to.writerFor(uri, len(records))
+	if err == nil {
+		_, err = file.Write(records)
+	}
+	return err
+}
+
 // flush passes on the records that have been held back.
 func (g fileGrouper) flush() error {
 	if g.sorter == nil {
 		return nil
 	}
 	prefix := plan.Scheme(g.output.URI) + "://"
-	err := g.sorter.drain(func(name, records []byte) error { return g.to.add(prefix+string(name), records) })
+	uri := prefix
+	err := g.sorter.drain(func(name, records []byte) error {
+		if uri[len(prefix):] != string(name) {
+			uri = prefix + string(name)
+		}
+		return g.add(uri, records)
+	})
 	return errs.Join(err, g.sorter.close())
 }
 

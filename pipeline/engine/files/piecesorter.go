@@ -9,9 +9,11 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/pipeline/spill"
 )
 
 // A piece holds consecutive records of one output file. It consists of the file's name and the records, each with a
@@ -40,48 +42,87 @@ const (
 	runBufferSize = 32 << 10
 	// maxMergedRuns is the number of runs that are merged at a time. Their buffers take maxBufferedBytes.
 	maxMergedRuns = maxBufferedBytes / runBufferSize
+	// maxRunBytes limits a run if the budget does not.
+	maxRunBytes = 256 << 20
 )
 
 // pieceSorter is a stable external merge sort of pieces by file name. It has at most two temporary files.
 type pieceSorter struct {
 	space    scratch.Space
-	runBytes int // size at which the buffered pieces are written as a run
-	fanIn    int // number of runs that are merged at a time
+	account  *spill.Account // may be nil
+	runBytes int            // size at which the buffered pieces are written as a run, unless account lends more
+	fanIn    int            // number of runs that are merged at a time
 
-	pieces  []byte
-	offsets []int    // of each piece in pieces
-	runs    *runFile // nil until the first run is written
+	blocks   []*[]byte // hold the buffered pieces
+	places   []piecePlace
+	buffered int
+	borrowed int      // from account
+	runs     *runFile // nil until the first run is written
 }
 
 // pieceFunc receives a piece. It must not retain its arguments.
 type pieceFunc func(name, records []byte) error
 
 func (s *pieceSorter) add(name, records []byte) error {
-	s.offsets = append(s.offsets, len(s.pieces))
-	if size := 2*piecePrefixSize + len(name) + len(records); size > cap(s.pieces)-len(s.pieces) {
-		s.pieces = slices.Grow(s.pieces, size+min(3*len(s.pieces), s.runBytes-len(s.pieces))) // append would copy a run five times
+	size := 2*piecePrefixSize + len(name) + len(records)
+	if len(s.blocks) == 0 || size > cap(*s.blocks[len(s.blocks)-1])-len(*s.blocks[len(s.blocks)-1]) {
+		s.blocks = append(s.blocks, newPieceBlock(size))
 	}
-	s.pieces = appendPrefixed(appendPrefixed(s.pieces, name), records)
-	if len(s.pieces) < s.runBytes {
+	number := len(s.blocks) - 1
+	block := s.blocks[number]
+	s.places = append(s.places, piecePlace{int32(number), int32(len(*block))})
+	*block = appendPrefixed(appendPrefixed(*block, name), records)
+	s.buffered += size
+	if s.buffered < s.runBytes+s.borrowed {
+		return nil
+	}
+	if s.account != nil && s.buffered < maxRunBytes && s.account.Reserve(int64(s.runBytes)) {
+		s.borrowed += s.runBytes
 		return nil
 	}
 	return s.spill()
 }
 
+// piecePlace locates a piece in pieceSorter.blocks.
+type piecePlace struct{ block, offset int32 }
+
+const pieceBlockBytes = 256 << 10
+
+var idlePieceBlocks sync.Pool
+
+// newPieceBlock returns an empty block with capacity for a piece. A large piece gets a block of its own size.
+func newPieceBlock(size int) *[]byte {
+	if size > pieceBlockBytes/4 {
+		return new(make([]byte, 0, size))
+	}
+	if block, ok := idlePieceBlocks.Get().(*[]byte); ok {
+		return block
+	}
+	return new(make([]byte, 0, pieceBlockBytes))
+}
+
+func (s *pieceSorter) pieceAt(p piecePlace) []byte { return (*s.blocks[p.block])[p.offset:] }
+
 // drainBuffer passes the buffered pieces to yield in sorted order, and removes them.
 func (s *pieceSorter) drainBuffer(yield pieceFunc) error {
-	slices.SortFunc(s.offsets, func(a, b int) int {
-		nameA, _ := cutPrefixed(s.pieces[a:])
-		nameB, _ := cutPrefixed(s.pieces[b:])
-		return cmp.Or(bytes.Compare(nameA, nameB), a-b)
+	slices.SortFunc(s.places, func(a, b piecePlace) int {
+		nameA, _ := cutPrefixed(s.pieceAt(a))
+		nameB, _ := cutPrefixed(s.pieceAt(b))
+		return cmp.Or(bytes.Compare(nameA, nameB), int(a.block-b.block), int(a.offset-b.offset))
 	})
-	for _, at := range s.offsets {
-		name, records, _ := cutPiece(s.pieces[at:])
+	for _, place := range s.places {
+		name, records, _ := cutPiece(s.pieceAt(place))
 		if err := yield(name, records); err != nil {
 			return err
 		}
 	}
-	s.pieces, s.offsets = s.pieces[:0], s.offsets[:0]
+	for _, block := range s.blocks {
+		if cap(*block) == pieceBlockBytes {
+			*block = (*block)[:0]
+			idlePieceBlocks.Put(block)
+		}
+	}
+	s.blocks, s.places, s.buffered = nil, s.places[:0], 0
 	return nil
 }
 
@@ -102,7 +143,7 @@ func (s *pieceSorter) drain(yield pieceFunc) error {
 	if err := s.spill(); err != nil {
 		return err
 	}
-	s.pieces, s.offsets = nil, nil
+	s.places = nil
 	for len(s.runs.runs) > s.fanIn {
 		if err := s.mergePass(); err != nil {
 			return err
@@ -127,8 +168,12 @@ func (s *pieceSorter) mergePass() error {
 	return errs.Join(err, old.file.Close())
 }
 
-// close deletes the temporary file.
+// close deletes the temporary file, and returns the borrowed memory.
 func (s *pieceSorter) close() error {
+	if s.borrowed > 0 {
+		s.account.Release(int64(s.borrowed))
+		s.borrowed = 0
+	}
 	if s.runs == nil {
 		return nil
 	}

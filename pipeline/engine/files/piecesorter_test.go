@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/pipeline/spill"
 )
 
 // countingSpace counts its open files. If full is set, every write fails.
@@ -48,15 +49,21 @@ func TestPieceSorter(t *testing.T) {
 	for _, tt := range []struct {
 		name                   string
 		runBytes, fanIn, files int
+		budget                 int64
 	}{
-		{"in memory", 1 << 30, 2, 0},
-		{"one merge", 100_000, 100, 1},
-		{"several passes", 1000, 3, 2},
-		{"a run for each piece", 1, 64, 2},
+		{"in memory", 1 << 30, 2, 0, 0},
+		{"in borrowed memory", 1000, 2, 0, 4 << 20},
+		{"beyond the budget", 1000, 100, 1, 200_000},
+		{"one merge", 100_000, 100, 1, 0},
+		{"several passes", 1000, 3, 2, 0},
+		{"a run for each piece", 1, 64, 2, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			space, r := &countingSpace{Space: scratch.Dir(t.TempDir())}, rand.New(rand.NewPCG(1, 2))
 			s := &pieceSorter{space: space, runBytes: tt.runBytes, fanIn: tt.fanIn}
+			if tt.budget > 0 {
+				s.account = &spill.Account{Budget: &spill.Budget{Disk: space, Memory: tt.budget}}
+			}
 			want := map[string]string{}
 			for i := range 3000 {
 				name, records := fmt.Sprint(r.IntN(500)*r.IntN(2)), strings.Repeat(fmt.Sprintln(i), r.IntN(3))
@@ -77,6 +84,9 @@ func TestPieceSorter(t *testing.T) {
 			})
 			if err := errors.Join(err, s.close()); err != nil {
 				t.Fatal(err)
+			}
+			if s.account != nil && !s.account.Reserve(s.account.MaxReserved()) {
+				t.Error("the sorter has kept borrowed memory")
 			}
 			if !slices.IsSorted(names) || !maps.Equal(got, want) {
 				t.Errorf("sorted = %t, same records = %t", slices.IsSorted(names), maps.Equal(got, want))

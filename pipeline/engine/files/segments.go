@@ -68,14 +68,13 @@ func (s *Output) NewSegmentWriter(store func(number int, data []byte) error) *Se
 	return w
 }
 
-func (w *SegmentWriter) add(uri string, records []byte) error {
+func (w *SegmentWriter) writerFor(uri string, _ int) (io.Writer, error) {
 	if w.file == nil || uri != w.uri {
 		if err := w.startFile(uri); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	_, err := w.file.Write(records)
-	return err
+	return w.file, nil
 }
 
 func (w *SegmentWriter) startFile(uri string) (err error) {

@@ -36,22 +36,21 @@ func (s *StagedSink) NewWriter(ctx context.Context, ordinal int) *StagedWriter {
 	return w
 }
 
-func (w *StagedWriter) add(uri string, records []byte) error {
+func (w *StagedWriter) writerFor(uri string, _ int) (io.Writer, error) {
 	if w.uploader.ctx.Err() != nil {
-		return context.Cause(w.uploader.ctx)
+		return nil, context.Cause(w.uploader.ctx)
 	}
 	if w.file != nil && (uri != w.uri || w.sink.Block.HasIndependentFiles() && w.content.size >= w.sink.fileBytes()) {
 		if err := w.endFile(); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if w.file == nil {
 		if err := w.startFile(uri); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	_, err := w.file.Write(records)
-	return err
+	return w.file, nil
 }
 
 func (w *StagedWriter) startFile(uri string) (err error) {

@@ -2,6 +2,7 @@ package files
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
@@ -54,7 +55,7 @@ type uploader struct {
 	cancel context.CancelFunc
 
 	batch      []connector.Chunk
-	batchBytes int64
+	batchBytes int64      // the memory of batch
 	sending    chan error // nil if no batch is on its way; its sender owns staged until it has answered
 	staged     Staged
 }
@@ -68,7 +69,7 @@ func newUploader(ctx context.Context, sink *StagedSink) *uploader {
 // add queues a chunk, and keeps its data.
 func (u *uploader) add(c connector.Chunk) error {
 	u.batch = append(u.batch, c)
-	u.batchBytes += int64(len(c.Data))
+	u.batchBytes += int64(cap(c.Data))
 	if u.batchBytes < u.sink.batchBytes() && len(u.batch) < maxBatchChunks {
 		return nil
 	}
@@ -79,7 +80,7 @@ func (u *uploader) send() error {
 	if err := u.wait(); err != nil || len(u.batch) == 0 {
 		return err
 	}
-	batch, size := u.batch, u.batchBytes
+	batch := u.batch
 	u.batch, u.batchBytes = nil, 0
 	if u.staged.Failure != "" {
 		return nil
@@ -92,12 +93,19 @@ func (u *uploader) send() error {
 	}
 	done := make(chan error, 1)
 	u.sending = done
-	go func() { done <- u.stage(batch, size) }()
+	go func() { done <- u.stage(batch) }()
 	return nil
 }
 
-func (u *uploader) stage(batch []connector.Chunk, size int64) error {
+func (u *uploader) stage(batch []connector.Chunk) error {
 	receipts, err := u.sink.Stage(u.ctx, u.sink.Block, batch)
+	var size int64
+	for _, c := range batch {
+		size += int64(len(c.Data))
+		if len(c.Data) >= smallChunkBytes {
+			idleChunks.Put(&c.Data)
+		}
+	}
 	if err != nil && u.sink.Block.KeepsCopy() && u.ctx.Err() == nil {
 		u.staged.Failure = err.Error()
 		return nil
@@ -140,6 +148,27 @@ func (u *uploader) discard() {
 	_ = u.wait() // the caller has an error of its own
 }
 
+// smallChunkBytes is the size up to which a chunk has a buffer of its own, so that many small files fit in one batch.
+const smallChunkBytes = 1 << 20
+
+// idleChunks holds the buffers of large chunks that have been staged.
+var idleChunks sync.Pool
+
+// GrowChunk returns the data of a chunk with capacity for n more bytes. full is the expected size of a large chunk.
+func GrowChunk(data []byte, n, full int) []byte {
+	needed := len(data) + n
+	switch {
+	case needed <= cap(data):
+		return data
+	case needed < smallChunkBytes:
+		return slices.Grow(data, max(n, len(data)))
+	}
+	if idle, ok := idleChunks.Get().(*[]byte); ok && cap(*idle) >= needed {
+		return append((*idle)[:0], data...)
+	}
+	return append(make([]byte, 0, max(needed, full, 2*len(data))), data...)
+}
+
 // chunkCutter is the io.Writer for the content of one file. It cuts the content into chunks.
 type chunkCutter struct {
 	to     *uploader
@@ -159,7 +188,7 @@ const chunkSizeSteps = 9
 func (c *chunkCutter) Write(p []byte) (int, error) {
 	c.size += int64(len(p))
 	if c.to.sink.Block.IsStagedTable() {
-		c.buf = append(c.buf, p...)
+		c.buf = append(GrowChunk(c.buf, len(p), minTableFileBytes), p...)
 		return len(p), nil
 	}
 	limits := c.to.sink.Block.Connector.Staging
@@ -171,11 +200,8 @@ func (c *chunkCutter) Write(p []byte) (int, error) {
 			}
 			continue
 		}
-		if c.buf == nil && c.chunks > 0 {
-			c.buf = make([]byte, 0, full)
-		}
 		n := min(len(rest), full-len(c.buf))
-		c.buf, rest = append(c.buf, rest[:n]...), rest[n:]
+		c.buf, rest = append(GrowChunk(c.buf, n, full), rest[:n]...), rest[n:]
 	}
 	return len(p), nil
 }

@@ -1,6 +1,7 @@
 package shuffle
 
 import (
+	"math/bits"
 	"sync"
 
 	"github.com/runink/runink/pipeline/vector"
@@ -12,13 +13,15 @@ import (
 // All parts of the encoding are padded to whole words, in the machine's byte order. (Both architectures are
 // little-endian.) The columns start with their number, and each column with a word that holds its flags and its kind.
 // Then come its string data, low words, high words and null flags, as far as it has them. The low words of a string
-// column are the lengths. A list of words consists of its minimum, the width of the differences in bytes, and the
-// differences.
+// column are the lengths, and include the offsets if its rows share their strings. A list of words consists of its
+// minimum, the width of the differences in bytes, and the differences.
 const (
 	flagPresent = 1 << iota
 	flagHigh
 	flagNulls
 	kindShift = iota
+	// flagShared follows the kind, so that the other flags are those of release 0.4.
+	flagShared = 1 << (kindShift + 8)
 )
 
 var wordBuffers = sync.Pool{New: func() any { return new([]int64) }}
@@ -33,9 +36,11 @@ func grow[T any](dst []byte, n, width int) ([]byte, []T) {
 func appendWords(dst []byte, words ...int64) []byte { return append(dst, vector.Cast[byte](words)...) }
 
 // appendColumns appends the given rows of b, of which there must be at least one.
-func appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
+func (e Encoding) appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
 	buf := wordBuffers.Get().(*[]int64)
 	defer wordBuffers.Put(buf)
+	parts := wordBuffers.Get().(*[]int64)
+	defer wordBuffers.Put(parts)
 	isRange := isConsecutive(rows)
 	selected := func(words []int64) []int64 {
 		if isRange {
@@ -50,19 +55,15 @@ func appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
 			dst = appendWords(dst, 0)
 			continue
 		}
-		dst = appendWords(dst, int64(flagPresent|flagHigh*min(len(v.Hi), 1)|flagNulls*min(len(v.Null), 1)|int(v.Kind)<<kindShift))
-		if v.Kind != vector.Text {
-			dst = pack(dst, selected(v.N))
-		} else {
-			*buf = vector.Gather(*buf, v.N, rows)
-			start := len(dst)
-			dst = vector.OwnTexts(appendWords(dst, 0), *buf, v.Data)
-			vector.Cast[int64](dst[start : start+8])[0] = int64(len(dst) - start - 8)
-			dst = append(dst, make([]byte, -len(dst)&7)...)
-			for i := range *buf {
-				(*buf)[i] &= vector.MaxText
-			}
-			dst = pack(dst, *buf)
+		header := int64(flagPresent | flagHigh*min(len(v.Hi), 1) | flagNulls*min(len(v.Null), 1) | int(v.Kind)<<kindShift)
+		switch words := selected(v.N); {
+		case v.Kind != vector.Text:
+			dst = pack(appendWords(dst, header), words)
+		case e.SharesTexts && vector.AreShared(words, v.Data):
+			dst = appendShared(appendWords(dst, header|flagShared), words, v.Data, parts)
+		default:
+			*parts = append((*parts)[:0], words...)
+			dst = appendTexts(appendWords(dst, header), *parts, v.Data)
 		}
 		if len(v.Hi) > 0 {
 			dst = pack(dst, selected(v.Hi))
@@ -74,6 +75,50 @@ func appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
 		}
 	}
 	return dst
+}
+
+// appendTexts appends each string, and then the lengths. It overwrites spans.
+func appendTexts(dst []byte, spans []int64, data []byte) []byte {
+	start := len(dst)
+	dst = vector.OwnTexts(appendWords(dst, 0), spans, data)
+	vector.Cast[int64](dst[start : start+8])[0] = int64(len(dst) - start - 8)
+	dst = append(dst, make([]byte, -len(dst)&7)...)
+	for i := range spans {
+		spans[i] &= vector.MaxText
+	}
+	return pack(dst, spans)
+}
+
+// appendShared appends data, and then the offset and the length of each span in one number.
+func appendShared(dst []byte, spans []int64, data []byte, buf *[]int64) []byte {
+	dst = append(appendWords(dst, int64(len(data))), data...)
+	dst = append(dst, make([]byte, -len(dst)&7)...)
+	*buf = vector.Sized(*buf, len(spans))
+	numbers, shift := *buf, sharedShift(data)
+	for i, w := range spans {
+		offset, length := vector.Unspan(w)
+		numbers[i] = int64(length<<shift | offset)
+	}
+	return pack(dst, numbers)
+}
+
+// sharedShift returns the number of bits that an offset in data needs.
+func sharedShift(data []byte) int { return bits.Len(uint(len(data))) & 63 }
+
+// toSpans converts the numbers that were stored for a string column.
+func toSpans(words []int64, data []byte, isShared bool) {
+	if isShared {
+		shift := sharedShift(data)
+		for i, w := range words {
+			words[i] = vector.Span(int(w&(1<<shift-1)), int(w>>shift))
+		}
+		return
+	}
+	offset := 0
+	for i, length := range words {
+		words[i] = vector.Span(offset, int(length))
+		offset += int(length)
+	}
 }
 
 func isConsecutive(rows []int32) bool {
@@ -147,9 +192,8 @@ func readColumns(b *vector.Batch, src []byte, n int) {
 			v.BorrowData(r.bytes(int(r.word())))
 		}
 		r.unpack(v.N)
-		for row, offset := 0, 0; v.Kind == vector.Text && row < n; row++ {
-			length := int(v.N[row])
-			v.N[row], offset = vector.Span(offset, length), offset+length
+		if v.Kind == vector.Text {
+			toSpans(v.N, v.Data, header&flagShared != 0)
 		}
 		if header&flagHigh != 0 {
 			v.Hi = vector.Sized(v.Hi, n)

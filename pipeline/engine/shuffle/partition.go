@@ -44,11 +44,26 @@ func ByRange(keys []vector.SortKey, bounds *vector.Batch) Router {
 		selectKeys(&rows, b, keys)
 		words = vector.OrderWords(words, rows.Cols[0], keys[0].Descending)
 		for row, word := range words {
-			dst[row] = int32(sort.Search(bounds.Len, func(i int) bool {
-				return boundWords[i] > word || boundWords[i] == word && vector.Compare(compact, bounds, i, &rows, row) > 0
+			first := countBelow(boundWords, word)
+			dst[row] = int32(first)
+			if first == len(boundWords) || boundWords[first] != word {
+				continue
+			}
+			dst[row] += int32(sort.Search(len(boundWords)-first, func(i int) bool {
+				return boundWords[first+i] > word || vector.Compare(compact, bounds, first+i, &rows, row) > 0
 			}))
 		}
 	}
+}
+
+// countBelow returns how many of the sorted words, of which there must be one, are less than word. It has no branch
+// that depends on the data, because that would be mispredicted half of the time.
+func countBelow(sorted []uint64, word uint64) int {
+	first := 0
+	for n := len(sorted); n > 1; n -= n / 2 {
+		first += n / 2 & -vector.Bit(sorted[first+n/2-1] < word)
+	}
+	return first + vector.Bit(sorted[first] < word)
 }
 
 // selectKeys makes dst a view of the key columns of b, in the order of keys.
@@ -76,14 +91,16 @@ type Partitioner struct {
 	partitions int
 
 	mu           sync.Mutex
+	hasScattered bool
 	pending      vector.Batch
+	sorted       vector.Batch // pending, by partition
 	routes, rows []int32
 	ends         []int32
 }
 
 // NewPartitioner returns a Partitioner that writes to a channel.
-func NewPartitioner(to Appender, partitions int, route Router) *Partitioner {
-	return &Partitioner{out: RowWriter{To: to}, route: route, partitions: partitions}
+func NewPartitioner(to Appender, e Encoding, partitions int, route Router) *Partitioner {
+	return &Partitioner{out: RowWriter{To: to, Encoding: e}, route: route, partitions: partitions}
 }
 
 // Rows are buffered until each partition gets a block of about blockPerPartition bytes. The lower limit fits in the
@@ -115,6 +132,23 @@ func (p *Partitioner) Flush() error {
 	return p.out.Flush()
 }
 
+// FlushUnlessSmall is like Flush. If all rows are still buffered and take at most maxBytes, it writes them undivided to
+// the given partition instead, and returns true.
+func (p *Partitioner) FlushUnlessSmall(maxBytes int64, partition int) (isSmall bool, _ error) {
+	p.mu.Lock()
+	var err error
+	isSmall = !p.hasScattered && p.pending.Size() <= maxBytes
+	if isSmall {
+		err = p.out.Write(partition, &p.pending, vector.Rows(p.pending.Len))
+		p.pending.Clear()
+	}
+	p.mu.Unlock()
+	if err != nil {
+		return false, err
+	}
+	return isSmall, p.Flush()
+}
+
 // scatter writes the pending rows, using a counting sort by partition.
 func (p *Partitioner) scatter() error {
 	n := p.pending.Len
@@ -122,6 +156,7 @@ func (p *Partitioner) scatter() error {
 		return nil
 	}
 	defer p.pending.Clear()
+	p.hasScattered = true
 	p.routes, p.rows, p.ends = vector.Sized(p.routes, n), vector.Sized(p.rows, n), vector.Sized(p.ends, p.partitions+1)
 	p.route(p.routes, &p.pending)
 	clear(p.ends)
@@ -135,9 +170,14 @@ func (p *Partitioner) scatter() error {
 		p.rows[p.ends[partition]] = int32(row)
 		p.ends[partition]++
 	}
+	batch, rows := &p.pending, p.rows
+	if p.pending.Size() > 2*minPending { // Only one column at a time fits in the CPU cache.
+		p.sorted.Pick(batch, rows, nil)
+		batch, rows = &p.sorted, vector.Rows(n)
+	}
 	from := int32(0)
 	for partition, to := range p.ends[:p.partitions] {
-		if err := p.out.Write(partition, &p.pending, p.rows[from:to]); err != nil {
+		if err := p.out.Write(partition, batch, rows[from:to]); err != nil {
 			return err
 		}
 		from = to

@@ -20,10 +20,15 @@ func drawColumn(t *rapid.T, n int) *vector.Vector {
 	v.Reset(rapid.SampledFrom([]vector.Kind{vector.Int, vector.Time, vector.Text}).Draw(t, "kind"), n)
 	low := rapid.SampledFrom([]int64{0, -7, math.MinInt64, math.MaxInt64 - 1<<32}).Draw(t, "low")
 	span := rapid.SampledFrom([]uint64{0, 255, 256, 65535, 65536, 1<<32 - 1, 1 << 32, math.MaxUint64}).Draw(t, "span")
+	repeats := rapid.Bool().Draw(t, "repeats")
 	for row := range n {
 		switch {
 		case rapid.IntRange(0, 30).Draw(t, "null") == 0:
 			v.SetNull(row)
+		case v.Kind == vector.Text && repeats && row < 2:
+			v.SetString(row, rapid.StringN(0, 9, -1).Draw(t, "entry"))
+		case v.Kind == vector.Text && repeats:
+			v.N[row] = v.N[rapid.IntRange(0, 1).Draw(t, "code")]
 		case v.Kind == vector.Text:
 			v.SetString(row, rapid.StringN(0, 300, -1).Draw(t, "text"))
 		default:
@@ -45,7 +50,8 @@ func TestBatchesRoundTrip(t *testing.T) {
 		label := rapid.SliceOfN(rapid.Byte(), 0, 9).Draw(t, "label")
 		var got vector.Batch
 		batches := 0
-		err := EachBatch(AppendBatch(AppendBatch(nil, label, b, rows), label, b, rows), &got, func(gotLabel []byte) error {
+		e := Encoding{SharesTexts: rapid.Bool().Draw(t, "shares")}
+		err := EachBatch(e.AppendBatch(e.AppendBatch(nil, label, b, rows), label, b, rows), &got, func(gotLabel []byte) error {
 			if batches++; !bytes.Equal(gotLabel, label) || got.Len != len(rows) || got.Cols[1] != nil {
 				t.Fatalf("got %d rows with the label %q, want %d and %q", got.Len, gotLabel, len(rows), label)
 			}
@@ -58,6 +64,33 @@ func TestBatchesRoundTrip(t *testing.T) {
 		})
 		if err != nil || batches != 2 {
 			t.Fatalf("decoded %d batches: %v", batches, err)
+		}
+	})
+}
+
+// A dictionary is stored once, also after its rows have been buffered. Release 0.4 gets each string.
+func TestSharedTexts(t *testing.T) {
+	const text, rows = "DELIVER IN PERSON", 1000
+	one, column := &vector.Vector{Kind: vector.Text, N: []int64{0}}, &vector.Vector{}
+	one.SetString(0, text)
+	column.Repeat(one, rows/2)
+	var buffered vector.Batch
+	for range 2 {
+		buffered.Append(&vector.Batch{Cols: []*vector.Vector{column}, Len: rows / 2}, nil)
+	}
+	for e, want := range map[Encoding]int{{}: rows, {SharesTexts: true}: 1} {
+		if got := bytes.Count(e.AppendBatch(nil, nil, &buffered, vector.Rows(rows)), []byte(text)); got != want {
+			t.Errorf("%+v stores the string %d times, want %d", e, got, want)
+		}
+	}
+}
+
+func TestCountBelow(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		sorted := slices.Sorted(slices.Values(rapid.SliceOfN(rapid.Uint64Range(0, 20), 1, 40).Draw(t, "words")))
+		word := rapid.Uint64Range(0, 21).Draw(t, "word")
+		if want, _ := slices.BinarySearch(sorted, word); countBelow(sorted, word) != want {
+			t.Fatalf("countBelow = %d, want %d", countBelow(sorted, word), want)
 		}
 	})
 }

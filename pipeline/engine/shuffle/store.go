@@ -213,9 +213,13 @@ func (w *Writer) Close() {
 	w.store.idle, w.file = append(w.store.idle, w.file), nil
 }
 
-// Open returns the blocks of one partition of each ID, in the form that a Reader expects.
+// PartitionRange returns the number that selects the partitions [from, to) in place of a single one. The range must not
+// be empty. Release 0.4 does not support it.
+func PartitionRange(from, to int) int { return from | (to-from-1)<<32 }
+
+// Open returns the blocks of one partition or PartitionRange of each ID, in the form that a Reader expects.
 func (s *Store) Open(ids []ID, partition int) io.Reader {
-	return &stream{store: s, ids: ids, partition: int32(partition)}
+	return &stream{store: s, ids: ids, partition: int32(partition), further: int32(partition >> 32)}
 }
 
 // stream reads stored blocks directly into the caller's buffer.
@@ -223,6 +227,7 @@ type stream struct {
 	store     *Store
 	ids       []ID
 	partition int32
+	further   int32 // the number of following partitions that are selected too
 
 	list    []byte // see allPartitions
 	file    *file
@@ -267,7 +272,7 @@ func (s *stream) openNext() {
 	out, ok := s.store.outputs[s.ids[0]]
 	s.store.mu.Unlock()
 	from := sort.Search(len(out.blocks), func(i int) bool { return out.blocks[i].partition >= s.partition })
-	to := sort.Search(len(out.blocks), func(i int) bool { return out.blocks[i].partition > s.partition })
+	to := sort.Search(len(out.blocks), func(i int) bool { return out.blocks[i].partition > s.partition+s.further })
 	s.ids, s.file, s.blocks = s.ids[1:], out.file, out.blocks[from:to]
 	length, count := uint32(lengthEnd), ^uint32(to-from)
 	if !ok {

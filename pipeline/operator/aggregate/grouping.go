@@ -52,6 +52,7 @@ type Grouping struct {
 	drained     bool
 
 	export, exportMerged operator.Sink // set in a task; see split.go
+	ignoresOrder         bool          // see unordered.go
 	// countedSets and readSets list the sets of distinct values whose size or whose values a call needs.
 	countedSets, readSets []int
 	importedCounts        map[int]int64 // by state; see splitsets.go
@@ -269,7 +270,7 @@ func (g *Grouping) Seal(ctx context.Context) error {
 				tables[0].merge(t.save(), len(g.keys))
 			}
 		}
-		return g.finish(tables[0], g.results.Writer())
+		return g.finish(tables[0], g.results.Writer().Add)
 	}
 	err := g.account.Parallel(ctx, len(tables), func() func(int) error {
 		return func(i int) error {
@@ -283,16 +284,19 @@ func (g *Grouping) Seal(ctx context.Context) error {
 		return err
 	}
 	clear(tables)
+	if g.mergesWhileDraining() {
+		return nil
+	}
 	err = g.account.Parallel(ctx, spill.Fanout, func() func(int) error {
 		t, w := g.newTable(), g.results.Writer()
-		return func(i int) error { return g.mergePartition(t, w, &g.partitions, i) }
+		return func(i int) error { return g.mergePartition(t, w.Add, &g.partitions, i) }
 	})
 	return errors.Join(err, g.partitions.Store.Close())
 }
 
 var errTooLarge = errors.New("partition does not fit in memory")
 
-func (g *Grouping) mergePartition(t *groupTable, w *spill.SortWriter, p *spill.Partitions, i int) error {
+func (g *Grouping) mergePartition(t *groupTable, w operator.Sink, p *spill.Partitions, i int) error {
 	defer p.Store.Free(p.Blocks[i])
 	t.clear()
 	err := p.Store.Each(&spill.Buffer{}, p.Blocks[i], func(b *vector.Batch) error {
@@ -315,8 +319,8 @@ func (g *Grouping) mergePartition(t *groupTable, w *spill.SortWriter, p *spill.P
 	return err
 }
 
-// finish computes the results of complete groups and writes them to w for sorting.
-func (g *Grouping) finish(t *groupTable, w *spill.SortWriter) error {
+// finish computes the results of complete groups and passes them to w.
+func (g *Grouping) finish(t *groupTable, w operator.Sink) error {
 	if t.keys.Len() == 0 {
 		return nil
 	}
@@ -333,7 +337,7 @@ func (g *Grouping) finish(t *groupTable, w *spill.SortWriter) error {
 	}
 	const chunkRows = 4096 // A sorter with a limit learns from the first rows which others it can discard.
 	var chunk vector.Batch
-	add := g.withRanks(w.Add)
+	add := g.withRanks(w)
 	for from := 0; from < rows.Len && err == nil; from += chunkRows {
 		chunk.Slice(rows, from, min(from+chunkRows, rows.Len))
 		err = add(&chunk)
@@ -364,6 +368,9 @@ func (g *Grouping) Drain(ctx context.Context, _ bool) (operator.Results, error) 
 	g.drained = true
 	if n := g.Tally(); n > 0 && g.Note != nil {
 		g.Note(g.Block.Name, g.TallyNote(n))
+	}
+	if g.mergesWhileDraining() {
+		return &partitionResults{Grouping: g}, nil
 	}
 	if g.emptyInputRow == nil && !g.hasGroups.Load() && len(g.keys) == 0 && g.Note != nil {
 		g.Note(g.Block.Name, "the step received no rows, so it emits none; with @nulls(sql) it emits one row with a count of 0")

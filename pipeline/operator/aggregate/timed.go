@@ -404,7 +404,7 @@ func (t *timedAggregate) fire(out operator.Output) error {
 		finish := func() {
 			t.merge()
 			if err == nil {
-				err = t.g.finish(t.merged, w)
+				err = t.g.finish(t.merged, w.Add)
 			}
 			t.merged.clear()
 		}

@@ -16,6 +16,9 @@ func (j *Join) Keys(input int) []int { return [...]*side{&j.left, &j.right}[inpu
 // KeepsRight implements operator.Matcher.
 func (j *Join) KeepsRight() bool { return j.keepsRight }
 
+// IgnoresRightOrder implements operator.Matcher.
+func (j *Join) IgnoresRightOrder() bool { return j.existenceOnly() }
+
 // keysOnly describes a batch that consists of the key columns.
 func (j *Join) keysOnly() *side {
 	var s side
