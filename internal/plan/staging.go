@@ -47,6 +47,11 @@ func (b *Block) KeepsCopy() bool { return b.IsStaged() && b.Connector.Staging.Ke
 // IsOnlyStaged reports whether the block is a sink whose part holds a manifest instead of rows.
 func (b *Block) IsOnlyStaged() bool { return b.IsStaged() && !b.KeepsCopy() }
 
+// IgnoresOrder reports whether the block is a sink that keeps no trace of the order of its rows.
+func (b *Block) IgnoresOrder() bool {
+	return b.IsOnlyStaged() && b.HasIndependentFiles() && b.Connector.Staging.IgnoresOrder
+}
+
 // IsStagedTable reports whether the block is a staged sink whose connector names the files.
 func (b *Block) IsStagedTable() bool { return b.IsStaged() && b.Connector.Staging.MaxChunks == 1 }
 

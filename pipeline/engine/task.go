@@ -161,8 +161,6 @@ type Task struct {
 	Unmatched   bool `json:",omitempty"`
 	// Scanned is true if the task starts at an operator.Scanner, and reads ChannelScanned too.
 	Scanned bool `json:",omitempty"`
-	// AnyOrder is true if the task starts at an operator.Merger, and reads the groups of some keys; see StageInfo.AnyOrder.
-	AnyOrder bool `json:",omitempty"`
 }
 
 // TaskIO connects a task to the outputs of earlier tasks, and stores its own.

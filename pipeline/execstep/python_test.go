@@ -203,6 +203,15 @@ func TestPythonSpellingsInAnAsyncStep(t *testing.T) {
 		`3,"{""last"":true,""a"":""[False, None, 'True', -0.5, 2.0]""}"`)
 }
 
+func TestStepTakesWholeGroups(t *testing.T) {
+	usePython(t)
+	f := newFolder(t)
+	f.writeNumbers(50_000)
+	f.writeStep("return [len(g) * 10 + g[-1]['half'] % 10 for g in rows['n'].to_pylist()]")
+	const groups = "@step(\"sql\")\n\"\"\"\nSELECT n % 2 AS k, list({half: n // 2} ORDER BY n) AS n FROM \"in\" GROUP BY k ORDER BY k\n\"\"\"\n\n"
+	f.expect("@language(\"0.5\")\nScenario: Groups\n\n"+pipelineOf(groups+pythonStep("")+"\n\n"+`@step("select", fields=[k, x])`), "k,x\n0,250009\n1,250009\n")
+}
+
 func TestBinaryColumns(t *testing.T) {
 	usePython(t)
 	const property = "{name: %s, logicalType: string, customProperties: [{property: runinkStored, value: %s}]}"
@@ -318,11 +327,16 @@ func TestTasksShareTheLoadedModel(t *testing.T) {
 	f := newFolder(t)
 	f.writeNumbers(20_000)
 	f.write("step.py", "class f:\n  def __init__(self): open('loaded', 'a').write('x')\n  def __call__(self, rows): return rows['n']\n")
-	f.options.RunSlice = (&taskstest.Cluster{Workers: 2, Tasks: 8}).RunSlice
+	cluster := &taskstest.Cluster{Workers: 2, Tasks: 8}
+	f.options.RunSlice = cluster.RunSlice
 	dsl := pipelineOf(pythonStep(", processes=1"))
 	f.expect(dsl, "\n19999,19999\n")
-	if loads := len(f.read("loaded")); loads > 3 {
-		t.Errorf("three processes loaded the model %d times", loads)
+	processes := 3
+	for _, stage := range cluster.Report.Stages {
+		processes += int(stage.Speculative) // The attempt that loses is interrupted, which ends its process.
+	}
+	if loads := len(f.read("loaded")); loads > processes {
+		t.Errorf("%d processes loaded the model %d times", processes, loads)
 	}
 	r, err := f.compile(dsl)
 	f.must(err)

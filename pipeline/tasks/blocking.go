@@ -21,7 +21,6 @@ func (p *stagePlan) produceResults() (err error) {
 	case partitions == 1:
 		tasks = []task{{Task: work, inputs: []Input{p.wholeState(state)}}}
 	case info.AnyOrder:
-		work.AnyOrder = true
 		tasks, err = p.tasksByKey(work, state, partitions)
 	default:
 		tasks, err = p.tasksByRange(work, state, partitions)

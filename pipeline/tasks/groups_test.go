@@ -28,20 +28,40 @@ func TestBucketedGroups(t *testing.T) {
 	}
 }
 
-// Groups are not put in order for a join that only asks whether their keys exist.
-func TestGroupsForJoin(t *testing.T) {
+// Groups skip the second shuffle if the next step hides their order. Later stages may read several attempts of a task, of
+// which only some have spilled.
+func TestGroupsInUnseenOrder(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	dir := writeData(t)
-	const totals = `@step("aggregate", name="totals", key=[customer, amount], n="count()")`
-	for kind, isOrdered := range map[string]bool{"semi": false, "anti": false, "inner": true} {
-		dsl := pipeline(orders, totals, `@step("filter", name="some", where="amount < 100")`, customers,
-			`@step("join", from="customers", with="some", on="customer=customer", kind=`+kind+`)`)
-		c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.02}
-		checkAsTasks(t, dir, dsl, c, 256<<10)
-		if uses(c.Report, "merge the groups") != isOrdered || tasksOfStage(c, "finish totals") < 2 {
-			t.Errorf("%s join: want ordered groups = %t: %+v", kind, isOrdered, c.Report.Stages)
-		}
+	const (
+		totals = `@step("aggregate", name="totals", key=[customer, amount], n="count()")`
+		join   = `@step("join", from="customers", with="totals", on="customer=customer", kind=`
+	)
+	for seed, tt := range []struct {
+		name      string
+		steps     []string
+		isOrdered bool
+	}{
+		{"semi join", []string{customers, join + "semi)"}, false},
+		{"anti join", []string{customers, join + "anti)"}, false},
+		{"inner join", []string{customers, join + "inner)"}, true},
+		{"sort without ties", []string{`@step("sort", by=[amount, customer])`}, false},
+		{"sort with ties", []string{`@step("sort", by=[amount])`}, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.02, Seed: uint64(seed), Configure: halfSpill()}
+			checkAsTasks(t, dir, pipeline(append([]string{orders, totals}, tt.steps...)...), c, 0)
+			if uses(c.Report, "merge the groups") != tt.isOrdered || tasksOfStage(c, "finish totals") < 2 {
+				t.Errorf("want ordered groups = %t: %+v", tt.isOrdered, c.Report.Stages)
+			}
+		})
 	}
+}
+
+// halfSpill gives every other process so little memory that it spills.
+func halfSpill() func(tasks.Peer, *engine.Job) {
+	var process atomic.Int64
+	return func(_ tasks.Peer, job *engine.Job) { job.Memory >>= 8 * (process.Add(1) % 2) }
 }
 
 // A table that ignores order gets the rows of an undivided run without the second shuffle, unless a step sees their order.
@@ -52,8 +72,9 @@ func TestGroupsForTable(t *testing.T) {
 		name, step              string
 		ignoresOrder, isOrdered bool
 	}{
-		{"append", `@step("derive", twice="amount * 2")`, true, false},
-		{"upsert", `@step("derive", twice="amount * 2")`, false, true},
+		{"append", `@step("derive", twice="amount * 2", on_error=skip)`, true, false},
+		{"upsert", `@step("derive", twice="amount * 2", on_error=skip)`, false, true},
+		{"dead letters", `@step("derive", twice="amount * 2")`, true, true},
 		{"limit", `@step("limit", n=900)`, true, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -61,10 +82,7 @@ func TestGroupsForTable(t *testing.T) {
 			want := run(t, compileIn(t, dir, dsl), dir, stock.Program(), nil, 0).files["rows.csv"]
 			p := compileIn(t, dir, strings.Replace(dsl, "out/rows.csv", "table/NUMBER.csv", 1))
 			store := &strictStore{t: t, dir: t.TempDir(), ignoresOrder: tt.ignoresOrder}
-			var process atomic.Int64
-			c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.02, Seed: uint64(seed), Configure: func(_ tasks.Peer, job *engine.Job) {
-				job.Memory >>= 8 * (process.Add(1) % 2) // Half of the processes spill.
-			}}
+			c := &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10, FailureRate: 0.02, Seed: uint64(seed), Configure: halfSpill()}
 			result := store.run(p, dir, stock.Program(), c, false)
 			got := rowsOf(t, store.dir, "table/*.csv")
 			if !tt.isOrdered {

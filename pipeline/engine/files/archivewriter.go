@@ -4,11 +4,11 @@ import (
 	"archive/tar"
 	"bytes"
 	"io"
-	"runtime"
 	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/parallel"
 )
 
 const (
@@ -107,7 +107,7 @@ func (f *archiveWriter) flushFiles(all []*outFile, last bool) error {
 	for _, o := range all {
 		f.buffered -= o.records.Len()
 	}
-	encoders := min(runtime.GOMAXPROCS(0), fileConcurrency)
+	encoders := min(parallel.Workers(), fileConcurrency)
 	if _, isColumnar := f.enc.Encoder.(*columnEncoder); !isColumnar { // Workers have encoded the lines already.
 		encoders = 1
 	}

@@ -1,7 +1,6 @@
 package files
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,12 +11,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -112,25 +111,7 @@ func (s *MultiFileSink) prepare(ctx context.Context, archive *os.File, size int6
 
 // concurrently calls do for the numbers 0 to n-1, up to limit at a time. It stops after the first error.
 func concurrently(limit, n int, do func(i int) error) error {
-	if n == 1 {
-		return do(0)
-	}
-	var (
-		wg   sync.WaitGroup
-		next atomic.Int64
-	)
-	failures := make([]error, min(limit, n))
-	for worker := range failures {
-		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
-				if failures[worker] = do(i); failures[worker] != nil {
-					next.Store(int64(n))
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return cmp.Or(failures...) // the remaining errors usually have the same cause
+	return parallel.Jobs(context.Background(), limit, n, func() func(int) error { return do })
 }
 
 // stage writes one file under a temporary name, and closes it.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/parallel"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -55,8 +56,8 @@ type uploader struct {
 	cancel context.CancelFunc
 
 	batch      []connector.Chunk
-	batchBytes int64      // the memory of batch
-	sending    chan error // nil if no batch is on its way; its sender owns staged until it has answered
+	batchBytes int64            // the memory of batch
+	sending    *parallel.Future // nil if no batch is on its way; its sender owns staged until it has answered
 	staged     Staged
 }
 
@@ -91,9 +92,7 @@ func (u *uploader) send() error {
 			batch[i].Upload = upload
 		}
 	}
-	done := make(chan error, 1)
-	u.sending = done
-	go func() { done <- u.stage(batch) }()
+	u.sending = parallel.Go(func() error { return u.stage(batch) })
 	return nil
 }
 
@@ -125,7 +124,7 @@ func (u *uploader) wait() error {
 	if u.sending == nil {
 		return nil
 	}
-	err := <-u.sending
+	err := u.sending.Wait()
 	u.sending = nil
 	return err
 }

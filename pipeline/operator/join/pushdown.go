@@ -1,6 +1,7 @@
 package join
 
 import (
+	"context"
 	"slices"
 
 	"github.com/runink/runink/pipeline/operator"
@@ -9,6 +10,17 @@ import (
 
 // IsRowWise implements operator.RowWise.
 func (j *Join) IsRowWise() bool { return !j.keepsRight && j.Combine == nil }
+
+// UsesOrder implements operator.OrderUser.
+func (j *Join) UsesOrder(input int, isUnique func([]int) bool) operator.OrderUse {
+	switch {
+	case j.Combine != nil || j.Block.Step.AsOf || j.Block.Step.Timed != nil:
+		return operator.OrderChangesValues
+	case input == 1 && !j.keepsRight && (j.semi || j.anti || isUnique(j.right.keys)):
+		return operator.OrderChangesNothing
+	}
+	return operator.OrderChangesOrder
+}
 
 // Trace implements operator.Tracer.
 func (j *Join) Trace(input, column int) operator.Trace {
@@ -42,7 +54,8 @@ const maxListedKeys = 1024
 type keyRanges struct{ low, high vector.Vector }
 
 // recordKeyRanges must be called while the right rows still have their keys.
-func (j *Join) recordKeyRanges() {
+func (j *Join) recordKeyRanges(ctx context.Context) error {
+	p := &passes{ctx: ctx, workers: j.account.Budget}
 	j.keyRanges = make([]*keyRanges, len(j.NeedsMatch()))
 	for k := range j.keyRanges {
 		r := &keyRanges{}
@@ -56,11 +69,13 @@ func (j *Join) recordKeyRanges() {
 			case v.Kind == vector.Text || len(v.Hi) > 0:
 				continue
 			default:
-				r.low, r.high = vector.Vector{Kind: v.Kind, N: []int64{slices.Min(v.N)}}, vector.Vector{Kind: v.Kind, N: []int64{slices.Max(v.N)}}
+				low, high := p.bounds(v.N)
+				r.low, r.high = vector.Vector{Kind: v.Kind, N: []int64{low}}, vector.Vector{Kind: v.Kind, N: []int64{high}}
 			}
 		}
 		j.keyRanges[k] = r
 	}
+	return p.err
 }
 
 // MatchesNone implements operator.KeyFilter.
