@@ -12,6 +12,7 @@ type Staging struct {
 	MaxChunks      int   `json:"max_chunks"`
 	MinChunkBytes  int64 `json:"min_chunk_bytes,omitempty"`
 	PrefersPublish bool  `json:"prefers_publish,omitempty"`
+	IgnoresOrder   bool  `json:"ignores_order,omitempty"`
 
 	// KeepsCopy means that the part holds the rows, as if the sink were not staged. Only a run of tasks stages them too,
 	// and writes the manifest to ManifestOutput. If that is missing or empty, the sink is published from the copy.
@@ -45,6 +46,11 @@ func (b *Block) KeepsCopy() bool { return b.IsStaged() && b.Connector.Staging.Ke
 
 // IsOnlyStaged reports whether the block is a sink whose part holds a manifest instead of rows.
 func (b *Block) IsOnlyStaged() bool { return b.IsStaged() && !b.KeepsCopy() }
+
+// IgnoresOrder reports whether the block is a sink that keeps no trace of the order of its rows.
+func (b *Block) IgnoresOrder() bool {
+	return b.IsOnlyStaged() && b.HasIndependentFiles() && b.Connector.Staging.IgnoresOrder
+}
 
 // IsStagedTable reports whether the block is a staged sink whose connector names the files.
 func (b *Block) IsStagedTable() bool { return b.IsStaged() && b.Connector.Staging.MaxChunks == 1 }

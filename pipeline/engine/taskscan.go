@@ -55,5 +55,5 @@ func (t *taskRun) loadState(ctx context.Context, b *block) error {
 			return err
 		}
 	}
-	return t.load(ctx, b, t.Channel)
+	return t.importState(ctx, b, t.Channel)
 }

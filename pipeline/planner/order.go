@@ -57,6 +57,9 @@ func (s orderSearch) noReaderSees(b *Block, key *uniqueKey) bool {
 
 func (s orderSearch) sees(e *Edge, key *uniqueKey) bool {
 	b := e.Dst
+	if b != nil && b.IgnoresOrder() {
+		return isObserved(b)
+	}
 	if b == nil || b.Op == nil || e.Read == nil || e.Routing != nil || e.AddsRowNumbers || isObserved(b) || rejectsRows(b) {
 		return true
 	}
