@@ -19,15 +19,15 @@ func TestOverlappingStagesReportTheFirstError(t *testing.T) {
 		}
 	}
 	dsl := strings.Join([]string{
-		`@source("file://long.csv", on_error=fail)`, `@step("derive", x="1 % a", name=first, on_error=fail)`,
-		`@source("file://short.csv", on_error=fail)`, `@step("derive", y="1 % b", name=second, on_error=fail)`,
+		`@source("file://long.csv", on_error=fail)`, `@step("derive", x="1 % a", from=long, name=first, on_error=fail)`,
+		`@source("file://short.csv", on_error=fail)`, `@step("derive", y="1 % b", from=short, name=second, on_error=fail)`,
 		`@source("file://sales.csv", on_error=fail)`,
-		`@step("join", with=first, on=a, kind=left)`, `@step("join", with=second, on=b, kind=left)`,
+		`@step("join", from=sales, with=first, on=a, kind=left)`, `@step("join", with=second, on=b, kind=left)`,
 		`@sink("file://out.csv", on_error=fail)`,
 	}, "\n\n")
 	for _, workers := range []int{1, 2, 8, 8, 8} {
-		if _, err := Run(t.Context(), dir, dsl, Mode{Workers: workers}); !strings.Contains(fmt.Sprint(err), "long.csv") {
-			t.Errorf("%d workers: got %v, want the error in long.csv", workers, err)
+		if _, err := Run(t.Context(), dir, dsl, Mode{Workers: workers}); !strings.Contains(fmt.Sprint(err), "step first:") {
+			t.Errorf("%d workers: got %v, want the error of step first", workers, err)
 		}
 	}
 }
