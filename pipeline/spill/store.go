@@ -68,7 +68,7 @@ func (s *Store) Put(buf *Buffer, b *vector.Batch, rows []int32) (Block, error) {
 	block := Block{Bytes: 8 * int64(size), Rows: len(rows)}
 	if s.account.Reserve(block.Bytes) {
 		s.heldBytes.Add(block.Bytes)
-		block.words = make([]int64, size)
+		block.words = vector.Allocate[int64](size, size)
 		encode(block.words, b, rows)
 		return block, nil
 	}

@@ -75,7 +75,7 @@ func (v *Vector) Reset(kind Kind, n int) {
 // Sized returns a slice of n elements with undefined contents, reusing the memory of s if it is large enough.
 func Sized[T any](s []T, n int) []T {
 	if cap(s) < n {
-		return make([]T, n, max(n, min(2*cap(s), n+n/2)))
+		return Allocate[T](n, max(n, min(2*cap(s), n+n/2)))
 	}
 	return s[:n]
 }
@@ -105,7 +105,7 @@ func extended[T any](s []T, count int) []T {
 	if n <= cap(s) {
 		return s[:n]
 	}
-	out := make([]T, n, max(n, 2*cap(s)))
+	out := Allocate[T](n, max(n, 2*cap(s)))
 	copy(out, s)
 	return out
 }

@@ -32,6 +32,10 @@ func (c *codeRuns) parse(data []byte, width, count int) error {
 	c.width = width
 	runs := c.runs[:0]
 	for r := (runReader{data: data, width: width, remaining: count}); r.remaining > 0; {
+		if len(runs)+2 > cap(runs) { // The small steps of append would allocate five times the final size.
+			size := max(2*cap(runs), 256)
+			runs = append(vector.Allocate[codeRun](size, size)[:0], runs...)
+		}
 		if runs = r.appendShortRuns(runs, count); r.remaining == 0 {
 			break
 		}
@@ -49,13 +53,13 @@ func (c *codeRuns) parse(data []byte, width, count int) error {
 	return nil
 }
 
-// appendShortRuns takes the runs whose header is one byte, until it comes near the end of the data or of the count codes.
+// appendShortRuns takes the runs whose header is one byte, until it comes near the end of the data, of the count codes or of the capacity.
 // A clustered column has such a run for every few rows, and this loop is several times as fast as next.
 func (r *runReader) appendShortRuns(runs []codeRun, count int) []codeRun {
 	const longestRun = 8 * 63
 	data, offset, remaining, width := r.data, r.offset, r.remaining, r.width
 	mask, valueSize := uint32(1<<width-1), (width+7)/8
-	for width > 0 && remaining > longestRun && offset+1+63*32 < len(data) && data[offset] < 0x80 {
+	for width > 0 && remaining > longestRun && offset+1+63*32 < len(data) && data[offset] < 0x80 && len(runs)+2 < cap(runs) {
 		length := int(data[offset] >> 1)
 		found := codeRun{first: int32(count - remaining), offset: -1}
 		if data[offset]&1 == 0 {

@@ -16,6 +16,7 @@ import (
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/pipeline/vector/kernel"
 )
 
@@ -53,7 +54,7 @@ func (*storage) get(size int) *[]byte {
 	class, capacity := sizeClass(size + bitpack.PaddingInt32) // see codeRuns
 	b, _ := buffers[class].Get().(*[]byte)
 	if b == nil {
-		return new(make([]byte, size, capacity))
+		return new(vector.Allocate[byte](size, capacity))
 	}
 	*b = (*b)[:size]
 	return b

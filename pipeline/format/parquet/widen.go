@@ -19,7 +19,7 @@ func widenedKind(k columns.Kind, widen widener) kind {
 func (widen widener) load(v encoding.Values, _ int) columns.Values {
 	data, _ := v.Data()
 	src := vector.Cast[int32](data)
-	dst := make([]uint64, len(src))
+	dst := vector.Allocate[uint64](len(src), len(src))
 	widen(dst, src)
 	return columns.Values{N: dst}
 }
