@@ -2,17 +2,14 @@ package sqlendpoint
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -24,7 +21,7 @@ import (
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// query is a worker process. It implements rows.
+// query is the execution of a statement. It implements rows.
 //
 // The pipe from the worker limits how far it runs ahead of the client. A worker with a small result thus exits, and frees its
 // place among the running queries, even if a cursor stays open.
@@ -39,13 +36,9 @@ type query struct {
 	// filling is held while files are added to the directory, so that none is left if the process exits meanwhile.
 	filling sync.Mutex
 
-	stdin  io.Writer
-	stdout *os.File
-	reader *bufio.Reader
-	// exited is closed when the process has exited, and exitErr and stderr are set.
-	exited  chan struct{}
-	exitErr error
-	stderr  bytes.Buffer
+	*process // nil until the query has a place among the running ones
+	reader   *bufio.Reader
+	released chan struct{} // is closed when the process has exited, and its place and directory are free
 
 	result []worker.Column
 	body   []byte
@@ -86,32 +79,28 @@ func (c *session) tryQuery(ctx context.Context, deadline time.Time, text *syntax
 	return q, nil
 }
 
-// start waits for a place among the running queries, starts the process, and resolves the tables while the process initializes.
+// start waits for a place among the running queries, and sends the request to a process.
 func (q *query) start(text *syntax.QueryText) (err error) {
+	const bufferSize = 64 << 10
 	s := q.session.server
 	select {
 	case s.running <- struct{}{}:
 	case <-q.ctx.Done():
 		return q.ctx.Err()
 	}
-	release := func() {
-		q.filling.Lock()
-		defer q.filling.Unlock()
-		if err := os.RemoveAll(q.request.Dir); err != nil {
-			s.Log.Warn("cannot remove the files of a query", "err", err)
-		}
-		<-s.running
+	if q.request.Dir, err = os.MkdirTemp(s.cache.dir, "query-"); err == nil {
+		q.process, err = s.takeProcess()
 	}
-	cmd, err := q.launch()
 	if err != nil {
-		release()
+		q.release()
 		return err
 	}
-	q.exited = make(chan struct{})
+	q.reader, q.released = bufio.NewReaderSize(q.stdout, bufferSize), make(chan struct{})
+	context.AfterFunc(q.ctx, q.kill)
 	go func() { // close waits for it.
-		defer close(q.exited)
-		q.exitErr = cmd.Wait()
-		release()
+		defer close(q.released)
+		<-q.exited
+		q.release()
 	}()
 	if err := q.resolve(text); err != nil {
 		return err
@@ -119,29 +108,18 @@ func (q *query) start(text *syntax.QueryText) (err error) {
 	return q.write(q.request)
 }
 
-func (q *query) launch() (_ *exec.Cmd, err error) {
-	const bufferSize = 64 << 10
+func (q *query) release() {
 	s := q.session.server
-	if q.request.Dir, err = os.MkdirTemp(s.cache.dir, "query-"); err != nil {
-		return nil, err
+	q.filling.Lock()
+	defer q.filling.Unlock()
+	if err := os.RemoveAll(q.request.Dir); err != nil {
+		s.Log.Warn("cannot remove the files of a query", "err", err)
 	}
-	// Unlike StdoutPipe, this pipe can still be read after Wait.
-	var output *os.File
-	if q.stdout, output, err = os.Pipe(); err != nil {
-		return nil, err
+	<-s.running
+	select {
+	case s.queryEnded <- struct{}{}:
+	default:
 	}
-	defer output.Close()
-	q.reader = bufio.NewReaderSize(q.stdout, bufferSize)
-	cmd := exec.CommandContext(q.ctx, s.WorkerPath)
-	cmd.Args = s.WorkerArgs
-	cmd.Env = []string{"GOTRACEBACK=none"}
-	cmd.Stdout = output
-	cmd.Stderr = &q.stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if q.stdin, err = cmd.StdinPipe(); err != nil {
-		return nil, err
-	}
-	return cmd, errs.Wrap("start the query's process", cmd.Start())
 }
 
 func (q *query) write(v any) error {
@@ -227,10 +205,8 @@ func (q *query) close() {
 	closed := failure(codeUnknownCursor, "", "the cursor has been closed")
 	q.err = cmp.Or(q.err, closed)
 	q.cancel(closed)
-	if q.exited != nil {
-		<-q.exited
-	}
-	if q.stdout != nil {
-		q.stdout.Close()
+	if q.process != nil {
+		q.stop()
+		<-q.released
 	}
 }

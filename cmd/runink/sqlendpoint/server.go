@@ -67,6 +67,9 @@ type Server struct {
 	tls      *tls.Config // nil without a certificate
 	cache    *cache
 	running  chan struct{} // has an element for each query
+	// keepSpare sends on spare, and receives from queryEnded.
+	spare      chan *process
+	queryEnded chan struct{}
 
 	mu       sync.Mutex
 	sessions map[uint32]*session
@@ -79,6 +82,7 @@ const spareConnections = 64
 // Listen opens the address and the cache. api must have no credentials of its own. The caller must then call Serve.
 func Listen(ctx context.Context, cfg Config, api v1.QueryServiceClient) (*Server, error) {
 	s := &Server{Config: cfg, api: api, running: make(chan struct{}, cfg.MaxQueries), sessions: map[uint32]*session{}}
+	s.spare, s.queryEnded = make(chan *process), make(chan struct{}, 1)
 	addr, err := net.ResolveTCPAddr("tcp", cfg.Address)
 	switch {
 	case err != nil:
@@ -126,6 +130,7 @@ func (s *Server) Addr() net.Addr { return s.listener.Addr() }
 func (s *Server) Serve(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.expireCache(ctx) })
+	wg.Go(func() { s.keepSpare(ctx) })
 	wg.Go(func() {
 		<-ctx.Done()
 		s.listener.Close()

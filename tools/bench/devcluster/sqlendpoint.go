@@ -40,6 +40,9 @@ func (c *Cluster) StartSQLEndpoint(ctx context.Context, flags ...string) (*SQLEn
 	return e, nil
 }
 
+// PID returns the ID of the endpoint's process.
+func (e *SQLEndpoint) PID() int { return e.cmd.Process.Pid }
+
 // Stop stops the endpoint.
 func (e *SQLEndpoint) Stop() error {
 	if err := errors.Join(e.cmd.Process.Signal(os.Interrupt), e.cmd.Wait()); err != nil {

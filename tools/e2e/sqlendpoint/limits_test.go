@@ -4,8 +4,13 @@ package sqlendpoint
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/runink/runink/tools/wait"
@@ -52,6 +57,43 @@ func TestCancellationAndTimeouts(t *testing.T) {
 	check(t, first.Conn().Close())
 	expectRows(t, second, "RESET statement_timeout; SELECT 2", "2")
 	s.awaitRunning(0)
+}
+
+// awaitSpare waits until the endpoint has a single child process, which is not the given one.
+func (s *site) awaitSpare(previous int) (pid int) {
+	s.t.Helper()
+	wait.For(s.t.Context(), s.t, "a new spare process", func() error {
+		lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", s.endpointPID))
+		var children []string
+		for _, list := range lists {
+			text, readErr := os.ReadFile(list)
+			children, err = append(children, strings.Fields(string(text))...), errors.Join(err, readErr)
+		}
+		if len(children) != 1 || children[0] == strconv.Itoa(previous) || err != nil {
+			return errors.Join(fmt.Errorf("the children are %v", children), err)
+		}
+		pid, err = strconv.Atoi(children[0])
+		return err
+	})
+	return pid
+}
+
+//test:covers cmd/runink/sqlendpoint
+func TestSpareProcessIsReplaced(t *testing.T) {
+	s := newSite(t)
+	conn, spare := s.as("viewer").connect(t), s.awaitSpare(0)
+	expectRows(t, conn, "SELECT 1", "1")
+	spare = s.awaitSpare(spare)
+
+	check(t, syscall.Kill(spare, syscall.SIGKILL))
+	wait.For(t.Context(), t, "the end of the spare process", func() error {
+		if syscall.Kill(spare, 0) == nil {
+			return errors.New("it exists")
+		}
+		return nil
+	})
+	expectRows(t, conn, "SELECT 2", "2")
+	s.awaitSpare(spare)
 }
 
 //test:covers cmd/runink/sqlendpoint

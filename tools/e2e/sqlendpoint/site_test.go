@@ -29,6 +29,7 @@ type site struct {
 	t *testing.T
 	*devcluster.Cluster
 	address, certificate, cacheDir, stateDir string
+	endpointPID                              int
 }
 
 func check(t *testing.T, err error) {
@@ -60,7 +61,7 @@ func newSite(t *testing.T, flags ...string) *site {
 			t.Errorf("the cache directory has %v (%v), want nothing", left, err)
 		}
 	})
-	s.address = endpoint.Address
+	s.address, s.endpointPID = endpoint.Address, endpoint.PID()
 	return s
 }
 
