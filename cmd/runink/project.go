@@ -198,7 +198,7 @@ func (o *openedProject) anyTables(c *cobra.Command) compile.TableCatalog {
 // compileInCluster compiles all pipelines against the tables of the target's herd, and then of fallback, which may be empty.
 func (o *openedProject) compileInCluster(c *cobra.Command, api *apiclient.Client, fallback string) error {
 	ctx := withPlanLimit(c, planLimitOf(api))
-	err := o.Compile(ctx, o.Pipelines, project.Options{ForCluster: true, ChecksWrites: true, Existing: withFallback{herdTables{clusterTables{c: c}, api}, fallback}})
+	err := o.Compile(ctx, o.Pipelines, project.Options{ForCluster: true, ChecksWrites: true, Existing: withFallback{herdTables{clusterTables{api: api}}, fallback}})
 	for _, x := range o.Pipelines {
 		if x.Result != nil && x.Result.LocalOnly() {
 			o.Report(x, x.Pos, 1, "the pipeline uses standard input or output, which a cluster does not have").
@@ -209,10 +209,7 @@ func (o *openedProject) compileInCluster(c *cobra.Command, api *apiclient.Client
 }
 
 // herdTables lists the tables without the short timeout of clusterTables, because a project needs the list.
-type herdTables struct {
-	clusterTables
-	api *apiclient.Client
-}
+type herdTables struct{ clusterTables }
 
 func (t herdTables) Names(ctx context.Context, herd string) (names []string, _ error) {
 	resp, err := v1.NewTableServiceClient(t.api).List(ctx, &v1.ListTablesRequest{Herd: herd})

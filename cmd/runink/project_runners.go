@@ -46,7 +46,7 @@ func newProjectRunner(c *cobra.Command, o *openedProject, f runFlags) (_ project
 	}
 	f.herd = o.Target.Herd
 	return &clusterRunner{
-		c: c, api: api, flags: f, schedules: deployed.Schedules, isWritten: map[string]bool{}, fallback: o.Target.Fallback, tables: herdTables{clusterTables{c: c}, api},
+		c: c, api: api, flags: f, schedules: deployed.Schedules, isWritten: map[string]bool{}, fallback: o.Target.Fallback, tables: herdTables{clusterTables{api: api}},
 	}, func() { api.Close() }, nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/clibase"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -18,7 +19,7 @@ import (
 
 // withClusterTables returns a context in which the compiler finds tables in the cluster. herd is the value of --herd.
 func withClusterTables(ctx context.Context, c *cobra.Command, herd string) context.Context {
-	return compile.WithTableCatalog(ctx, func(compile.TableCatalog) compile.TableCatalog { return clusterTables{c, herd} })
+	return compile.WithTableCatalog(ctx, func(compile.TableCatalog) compile.TableCatalog { return clusterTables{c: c, herd: herd} })
 }
 
 // withAnyTables is for a command that also works without a cluster. It asks a configured cluster only for a table that does not
@@ -29,15 +30,19 @@ func withAnyTables(ctx context.Context, c *cobra.Command) context.Context {
 	})
 }
 
-// clusterTables implements compile.TableCatalog. It connects only when it is asked.
+// clusterTables implements compile.TableCatalog.
 type clusterTables struct {
 	c    *cobra.Command
 	herd string
+	api  *apiclient.Client // if nil, each call connects, so that a command without tables needs no cluster
 }
 
 func (t clusterTables) call(ctx context.Context, fn func(context.Context, v1.TableServiceClient) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*catalogTimeout)
 	defer cancel()
+	if t.api != nil {
+		return fn(ctx, v1.NewTableServiceClient(t.api))
+	}
 	api, err := dialAPI(clibase.WithContext(ctx, t.c))
 	if err != nil {
 		return err

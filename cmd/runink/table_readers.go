@@ -17,7 +17,7 @@ import (
 // changeTable calls change, which gives a table a definition or, if after is nil, drops it. It then warns of what that has broken.
 // It refuses nothing, because several views may have to change one after another.
 func changeTable(c *cobra.Command, api *apiclient.Client, herd, name string, after *table.Info, change func() error) error {
-	before, findErr := clusterTables{c, herd}.Find(c.Context(), herd, name, 0)
+	before, findErr := clusterTables{c, herd, api}.Find(c.Context(), herd, name, 0)
 	if findErr != nil || after != nil && (before.Definition == nil || before.Definition.Digest() == after.Definition.Digest()) {
 		return change() // It reports why the table cannot be changed.
 	}
@@ -43,7 +43,7 @@ func viewsBrokenBy(c *cobra.Command, api *apiclient.Client, herd string, changes
 	if err != nil {
 		return nil, err
 	}
-	current := clusterTables{c, herd}
+	current := clusterTables{c, herd, api}
 	for _, view := range viewsAbove(all.Tables, slices.Collect(maps.Keys(changes))) {
 		before, err := compile.ViewColumns(c.Context(), view, current)
 		if err != nil {
