@@ -15,11 +15,12 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// incrementalLoad is one run of a pipeline that copies new rows. The last two lines hold its parameters.
+// incrementalLoad is one run of a pipeline that copies new rows. Its parameters are from, to, region and backfill.
 type incrementalLoad struct {
 	source, table, cursor, where, target string
 	from, to, region                     string
 	backfill                             bool // the scheduled time is before that of the earlier runs
+	inQuery                              bool // the database compares the parameters
 }
 
 func (l incrementalLoad) plan(named, sourceParam bool) *plan.Plan {
@@ -27,11 +28,15 @@ func (l incrementalLoad) plan(named, sourceParam bool) *plan.Plan {
 	if sourceParam {
 		from = "${from}"
 	}
+	options, where := map[string]string{"growing": l.cursor}, "region == $region && at <= $scheduled && "+l.where
+	if l.inQuery {
+		options["query"], where = "SELECT * FROM orders WHERE region = ${region} AND at <= ${scheduled}", l.where
+	}
 	return &plan.Plan{Named: named, Blocks: []plan.Block{
 		{Name: l.source, Kind: plan.KindSource, URI: "postgres://h/" + from, Connector: &plan.ConnectorInfo{
-			Namespace: "postgres://h", Name: from + "." + l.table, Resume: true, Options: map[string]string{"growing": l.cursor},
+			Namespace: "postgres://h", Name: from + "." + l.table, Resume: true, Options: options,
 		}},
-		{Name: "filter", Kind: plan.KindStep, Step: &plan.Step{Kind: plan.StepFilter, Where: "region == $region && at <= $scheduled && " + l.where}},
+		{Name: "filter", Kind: plan.KindStep, Step: &plan.Step{Kind: plan.StepFilter, Where: where}},
 		{Name: "out", Kind: plan.KindSink, URI: "postgres://h/${to}_${scheduled}", Connector: &plan.ConnectorInfo{Namespace: "postgres://h", Name: "${to}_${scheduled}." + l.target}},
 	}}
 }
@@ -112,7 +117,7 @@ func TestEditsOfAnIncrementalLoad(t *testing.T) {
 			done[s.ID] = l
 		}
 	}
-	first := incrementalLoad{"in", "orders", "id", "id > 5", "copy", "shop", "lake", "eu", false}
+	first := incrementalLoad{"in", "orders", "id", "id > 5", "copy", "shop", "lake", "eu", false, false}
 	var second incrementalLoad
 	fields := []*string{new(string), &second.source, &second.table, &second.cursor, &second.where, &second.target, &second.from, &second.to, &second.region}
 	for i, a := range fields {
@@ -135,6 +140,8 @@ func TestEditsOfAnIncrementalLoad(t *testing.T) {
 		a, b := first, first
 		a.region, b.region = values[0], values[1]
 		check(false, true, false, a, b, a)
+		a.inQuery, b.inQuery = true, true
+		check(false, true, false, a, b, a, a)
 		a, b = first, first
 		a.from, b.from = values[0], values[1]
 		check(false, true, false, a, b, a)

@@ -20,7 +20,7 @@ type RunDetails struct {
 	// the same SQL can be planned in several ways.
 	Steps string `json:"steps,omitempty"`
 	Code  string `json:"code,omitempty"`
-	// Filters holds a digest of the value of each parameter that a condition reads, except for the scheduled time.
+	// Filters holds a digest of the value of each parameter that a condition or a source's query reads, except for the scheduled time.
 	Filters map[string]string `json:"filters,omitempty"`
 	// Scheduled is the scheduled time, if a condition reads it. It is expected to advance from run to run.
 	Scheduled time.Time `json:"scheduled,omitzero"`
@@ -54,7 +54,7 @@ func withoutDates(s string) string { return dateInText().ReplaceAllString(s, "${
 func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 	id := p.Identity()
 	id.RunDetails = RunDetails{Tables: map[string]TableUse{}, Filters: map[string]string{}, Code: p.CodeDigest}
-	var values, undated, steps, conditions []string
+	var values, undated, steps, conditions, queries []string
 	for name, value := range params {
 		values = append(values, "${"+name+"}", value)
 		undated = append(undated, "${"+name+"}", withoutDates(value))
@@ -73,6 +73,7 @@ func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 		case c != nil && slices.Contains(tableSchemes, Scheme(b.URI)):
 			name := cmp.Or(c.Name, b.URI)
 			id.Tables[b.Name] = TableUse{Name: substituteUndated(name), Dated: substitute(name), Cursor: c.Options["growing"], Query: c.Options["query"] != ""}
+			queries = append(queries, c.Options["query"])
 		case b.Kind != KindDLQ && strings.HasPrefix(b.URI, "file://") && !strings.HasPrefix(substitute(b.URI), "file:///"):
 			id.Dir = dir
 		}
@@ -83,7 +84,7 @@ func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 		}
 	}
 	conditions = slices.Compact(conditions) // A pairwise plan repeats an edge for each copy.
-	for _, ref := range paramInExpr.FindAllStringSubmatch(strings.Join(conditions, " "), -1) {
+	for _, ref := range paramInExpr.FindAllStringSubmatch(strings.Join(append(queries, conditions...), " "), -1) {
 		name := ref[1]
 		if at, err := time.Parse(time.RFC3339, params[name]); err == nil && name == Scheduled {
 			id.Scheduled = at
