@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/sdk"
 )
 
 const queryFile = "query"
@@ -51,13 +52,16 @@ func RunError(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}
+	const hint = "exclude such rows with WHERE, CASE or TRY_CAST"
 	// The rest of a rejection speaks of the generated pipeline.
 	_, reason, isRejection := strings.Cut(err.Error(), "reject row: ")
 	switch {
 	case isRejection && strings.Contains(reason, "division by zero"):
 		return &Error{Code: "22012", Message: "division by zero"}
+	case isRejection && reason == sdk.KindStep: // A run's reason is public, so it omits the details if they may quote personal data.
+		return &Error{Code: "22000", Message: "an expression has failed on a value, which the cluster does not show", Hint: hint + "; a query that fits the endpoint's cache shows the value"}
 	case isRejection:
-		return &Error{Code: "22000", Message: reason, Hint: "exclude such rows with WHERE, CASE or TRY_CAST"}
+		return &Error{Code: "22000", Message: strings.TrimPrefix(reason, sdk.KindStep+": "), Hint: hint}
 	case errors.Is(err, errs.Exhausted):
 		return &Error{Code: "53000", Message: err.Error()}
 	}
