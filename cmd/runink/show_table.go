@@ -41,16 +41,18 @@ func inspectTable(c *cobra.Command, uri string, rows int) (_ *infer.Table, err e
 	}
 	defer func() { err = errs.Join(err, os.RemoveAll(dir)) }()
 	var s tableSample
+	query := `runink sql "FROM ` + name + `"`
 	if herd := c.Flag("herd").Value.String(); herd == "" {
 		err = s.findLocal(name)
 	} else {
+		query += " --herd " + herd
 		err = s.download(c, herd, name, dir, rows)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if d := s.Definition; d != nil {
-		return nil, errs.E(errs.Invalid, c.CommandPath(), "%s %s stores no rows", d.Kind(), name).WithHint(`query it with runink sql "FROM %s"`, name)
+		return nil, errs.E(errs.Invalid, c.CommandPath(), "%s %s stores no rows", d.Kind(), name).WithHint("query it with %s", query)
 	}
 	return s.inspect(dir, rows)
 }

@@ -95,6 +95,7 @@ func TestProjectReadsViewsAndExternalTables(t *testing.T) {
 	m.expect("status 0", "apply", project, "--target", "dev")
 	putView("", "everything", "FROM contacts")
 	putView("", "cities", "SELECT city FROM everything")
+	m.expect(`runink sql "FROM cities" --herd dev exit status 2`, "show", "table://cities", "--herd", "dev")
 	pipeline("places", `@source("table://cities", on_error=fail)`)
 	m.expect("reads table cities from herd dev.*p.places: 1 row to places exit status 0", "run", project, "--target", "lab")
 	for _, herd := range []string{"dev", "lab"} {

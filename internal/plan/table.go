@@ -22,6 +22,8 @@ type TableOptions struct {
 	LogicalTypes bool `json:"logical_types,omitempty"`
 	// FullIntervals makes a sink of text write every interval as P0M2DT0S, however its source spells it.
 	FullIntervals bool `json:"full_intervals,omitempty"`
+	// RequiresColumns makes the source of an external table fail if a nullable column is absent, instead of reading nulls.
+	RequiresColumns bool `json:"requires_columns,omitempty"`
 
 	// Merged selects how merged cells are read: MergedFill or MergedBlank. If it is empty, a label that is merged
 	// vertically is copied into every cell that it covers, and other merged values are not copied.

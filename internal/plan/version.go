@@ -107,7 +107,7 @@ func (b *Block) needsVersion5() bool {
 		return true
 	}
 	opts := b.FileOptions()
-	if opts.FullIntervals || b.Step != nil && b.Step.KeyTypes != nil || slices.Contains(slices.Collect(maps.Values(opts.Types)), Interval) {
+	if opts.FullIntervals || opts.RequiresColumns || b.Step != nil && b.Step.KeyTypes != nil || slices.Contains(slices.Collect(maps.Values(opts.Types)), Interval) {
 		return true
 	}
 	if b.IsStaged() || opts.LogicalTypes || b.Step != nil && b.Step.External != nil && b.Step.External.LogicalTypes {

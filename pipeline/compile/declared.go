@@ -69,6 +69,8 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 			}
 		}
 	}
+	// The header of a database lists all its columns, whereas the older files of a lake table may lack some.
+	t.ReadOptions.RequiresColumns = s.query != nil && s.query.isDefinition && len(sample.Types) > 0 && b.Format == "csv"
 	if undeclared == 0 {
 		t.Notes = slices.DeleteFunc(t.Notes, func(n format.Note) bool { return n.Text == infer.NoRowsWarning })
 	}

@@ -112,7 +112,7 @@ func ParseFooter[T any](f *Footer, parse func() (T, error)) (T, error) {
 func SourceOf(p *plan.Plan, b *plan.Block) *Source {
 	s := &Source{ReadOptions: b.FileOptions()}
 	for _, f := range p.Schemas[b.Out].Fields {
-		c := Column{Name: f.Name, Text: f.Type == "string", Null: f.Nullable, Optional: f.Nullable || f.Optional, Field: f}
+		c := Column{Name: f.Name, Text: f.Type == "string", Null: f.Nullable, Optional: f.Nullable && !s.ReadOptions.RequiresColumns || f.Optional, Field: f}
 		c.Declared = s.ReadOptions.Types[f.Name] != ""
 		switch {
 		case b.Contract == "":

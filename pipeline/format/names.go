@@ -54,6 +54,10 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 			continue
 		}
 		suggestion := spell.Nearest(c.Name, names)
+		if !c.Optional && s.ReadOptions.RequiresColumns {
+			return nil, nil, errs.E(errs.Invalid, op, "the external table no longer has column %q; it has %s", c.Name, Quote(names)).
+				WithHint("define the table again with `runink table put`")
+		}
 		if !c.Optional {
 			e := errs.E(errs.Invalid, op, "column %q not found; the file has %s", c.Name, Quote(names))
 			if c.IgnoredPartition {

@@ -103,12 +103,28 @@ func TestExternalTablesGivePostgresResults(t *testing.T) {
 		check(t, errors.Join(err, runner.ExecPrepared(t.Context(), described.Name, nil, nil, nil).Read().Err))
 	}
 
+	// A column that has left the database must not turn into nulls.
+	for i, change := range []string{"RENAME b TO c", "DROP b"} {
+		table := fmt.Sprint("changing", i)
+		query(t, theirs, "CREATE TABLE "+table+" AS SELECT 1 AS a, 'x' AS b")
+		s.run("table", "put", table, "--uri", "postgres://"+db.Address+"/postgres", "--key", "table="+table, "--secret", "db", "--herd", herd)
+		query(t, theirs, "ALTER TABLE "+table+" ADD added int")
+		expectRows(t, runner, "SELECT * FROM "+table, "1|x")
+		query(t, theirs, "ALTER TABLE "+table+" "+change)
+		if _, err := tryQuery(t.Context(), runner, "SELECT max(b) FROM "+table); !strings.Contains(fmt.Sprint(err), `no longer has column "b"`) {
+			t.Errorf("after %s, a query gives %v", change, err)
+		}
+	}
+
 	// A viewer can download the output of a runner's query, so it must have the marks.
 	s.run("catalog", "set", herd+"/table://orders", "--column", "id", "--tag", "pii")
 	expectRows(t, runner, "SELECT max(id) > 0 FROM orders", "t")
 	s.CLI.Env = []string{"RUNINK_API_KEY=" + s.as("viewer").password}
 	if shown := s.run("show", s.runs()[0].Id+"/result"); strings.Contains(shown, "true") {
 		t.Errorf("a viewer sees the result:\n%s", shown)
+	}
+	if _, err := tryQuery(t.Context(), runner, "SELECT ('x' || id)::int FROM orders"); codeOf(err) != "22000" || !strings.Contains(err.Error(), "does not show") {
+		t.Errorf("a failed cast of personal data gives %v", err)
 	}
 	viewer := s.as("viewer").connect(t)
 	expectRows(t, viewer, "SELECT count(*) FROM information_schema.tables WHERE table_name = 'orders'", "1")
