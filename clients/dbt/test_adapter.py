@@ -106,6 +106,9 @@ class ShopTest(unittest.TestCase):
         expect((1, None), (1, None))
         self.assertNotEqual(build(daily, "select timestamptz '2027-01-01' as at, 4 as n", *second_day), "")
         expect((1, None), (1, None))
+        for config, query in (daily, "unknown"), (daily, "1 from missing"), ("batch_size='year'", "1 +"):
+            self.assertNotEqual(build(config, select + query, "--full-refresh", *second_day), "")
+            expect((1, None), (1, None))
 
         two_hours = "--event-time-start=2026-03-01 22:00:00", "--event-time-end=2026-03-02"
         for unit, times, count in ("hour", two_hours, 2), ("year", THREE_DAYS, 1), ("month", THREE_DAYS, 1):

@@ -4,7 +4,12 @@
     {% set is_new, is_partitioned = not exists or should_full_refresh(), exists and adapter.is_partitioned(this) %}
     {% set overwrites = runink_can_overwrite() and (is_new or is_partitioned) %}
     {#- No write changes whether a table is partitioned, or removes all its partitions. -#}
-    {% if exists and is_new and (overwrites or is_partitioned) %}{% do adapter.drop_relation(this) %}{% endif %}
+    {% if exists and is_new and (overwrites or is_partitioned) %}
+      {#- A model that does not compile, or breaks its contract, must keep its table. -#}
+      {% do adapter.get_column_schema_from_query(sql) %}
+      {% if config.get('contract', {}).enforced %}{% do get_assert_columns_equivalent(sql) %}{% endif %}
+      {% do adapter.drop_relation(this) %}
+    {% endif %}
     {% if overwrites %}
       {% call noop_statement('main', 'OK') %}{{ runink_overwrite(sql, is_new) }}{% endcall %}
     {% else %}
