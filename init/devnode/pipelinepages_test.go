@@ -84,6 +84,18 @@ func TestPipelinesAndTablesInABrowser(t *testing.T) {
 	b.CheckLayout("tables-current")
 	b.CheckNoErrors(page)
 
+	// The page opens on the partitions that have run, even if they are old.
+	add("history", `@partitioned(by=day, since="`+day(-400)+`")`, "SELECT ${start} AS at", ", mode=overwrite, time=at")
+	for _, n := range []int{-400, -151, -150} { // The last two are on either side of the start of the latest strip.
+		m.runCLI("backfill", "history", "--partition", day(n), "--wait")
+		b.Open(page + "pipeline?herd=dev&name=history")
+		square(n, "succeeded")
+		if n == -400 {
+			b.Enter("#partitions nav a:last-child", "")
+			square(29, "square")
+		}
+	}
+
 	b.Open(page + "pipeline?herd=dev&name=trips")
 	backfill(day(3), day(2))
 	b.WaitForText("[role=alert]", "is before")

@@ -107,10 +107,15 @@ func factSection(id, title string, facts ...g.Node) g.Node {
 }
 
 // breakable renders an address such that lines break after its separators instead of within words.
-func breakable(address string) (out g.Group) {
+func breakable(address string) g.Group { return breakableAfter("/?&@_", address) }
+
+// breakableName is breakable for the name of a pipeline or a table.
+func breakableName(name string) g.Group { return breakableAfter("/._", name) }
+
+func breakableAfter(separators, address string) (out g.Group) {
 	start := 0
 	for i := 1; i < len(address); i++ {
-		if strings.IndexByte("/?&@_", address[i-1]) >= 0 && address[i] != '/' {
+		if strings.IndexByte(separators, address[i-1]) >= 0 && address[i] != '/' {
 			out, start = append(out, g.Text(address[start:i]), h.Wbr()), i
 		}
 	}

@@ -53,23 +53,36 @@ type partitionStrip struct {
 	view       viewURL
 	partitions []*v1.SchedulePartition
 	earlier    string                  // the partition before the first; empty if there is none
+	latest     string                  // the last partition that has ended; empty if the strip ends with it
 	unfinished []*v1.SchedulePartition // the latest that are pending, running or failed, also outside the strip
 	omitted    int32                   // further unfinished partitions
 }
 
 // partitionStrip returns the strip that ends with the parameter "to", or else with the last partition that has ended.
+// If the pipeline has loaded only earlier ones than that strip has, it ends with the last of those.
 func (p *Pages) partitionStrip(s *session, x *v1.Schedule, by *plan.Partitioning, view viewURL) (*partitionStrip, error) {
 	calendar, err := by.Calendar()
 	if err != nil {
 		return nil, errs.WrapAs(errs.Corrupt, "read partitions", err)
 	}
 	at := calendar.Previous(calendar.At(time.Now()))
-	if to := view.Get("to"); to != "" {
+	latest, before := at.Name, at
+	for range stripLength {
+		before = calendar.Previous(before)
+	}
+	to := view.Get("to")
+	if to == "" && x.GetLatestPartition() <= before.Name {
+		to = x.GetLatestPartition()
+	}
+	if to != "" {
 		if _, at, err = calendar.Span(to); err != nil {
 			return nil, errs.E(errs.Invalid, "", "%w", err).WithHint("open %s", view.withParams("to", ""))
 		}
 	}
 	strip := &partitionStrip{view: view}
+	if at.Name != latest {
+		strip.latest = latest
+	}
 	for ; at.Name >= calendar.First.Name && len(strip.partitions) < stripLength; at = calendar.Previous(at) {
 		strip.partitions = append(strip.partitions, &v1.SchedulePartition{Name: at.Name, State: partitionNotRun})
 	}
@@ -117,7 +130,7 @@ func (s *partitionStrip) html() g.Node {
 		h.Div(h.Class("strip"), g.Map(s.partitions, partitionSquare)),
 		h.Nav(h.Class("pages"), h.Aria("label", "Partitions"), h.Span(g.Text(first+" to "+last)),
 			g.If(s.earlier != "", h.A(h.Href(s.view.withParams("to", s.earlier)), h.Rel("prev"), g.Text("Earlier"))),
-			g.If(s.view.Get("to") != "", h.A(h.Href(s.view.withParams("to", "")), g.Text("Latest")))),
+			g.If(s.latest != "", h.A(h.Href(s.view.withParams("to", s.latest)), g.Text("Latest")))),
 		s.legend(), g.If(len(s.unfinished) > 0, s.unfinishedTable()))
 }
 

@@ -18,7 +18,7 @@ func pipelineURL(subpath, herd, name string) string {
 }
 
 func pipelineLink(x *v1.Schedule) g.Node {
-	return h.A(h.Href(pipelineURL("", x.GetHerd(), x.GetName())), breakable(x.GetName()))
+	return h.A(h.Href(pipelineURL("", x.GetHerd(), x.GetName())), breakableName(x.GetName()))
 }
 
 // listPipelines lists the schedules.

@@ -146,11 +146,11 @@ func tableList(tables []*tableNode) g.Node {
 		}
 		return h.Tr(h.ID("table-"+t.key()),
 			cell("", badge(t.state, tableClass(t.state))),
-			cell("text", h.A(h.Href(tableGraphURL(t.herd, t.name)), breakable(t.name)),
+			cell("text", h.A(h.Href(tableGraphURL(t.herd, t.name)), breakableName(t.name)),
 				g.If(t.reason != "", h.Div(h.Class("subtext"), g.Text(truncate(t.reason, maxReasonLength))))),
 			cell("wide", g.Text(t.herd)),
 			cell("text wide", g.Map(t.writers, func(w *tableWriter) g.Node { return h.Div(pipelineLink(w.Schedule)) })),
-			cell("text wide", g.Map(t.inputs, func(input *tableNode) g.Node { return h.Div(g.Text(input.name)) })),
+			cell("text wide", g.Map(t.inputs, func(input *tableNode) g.Node { return h.Div(breakableName(input.name)) })),
 			rows, cell("wide", timestamp(t.stored.GetUpdated())))
 	})))
 }

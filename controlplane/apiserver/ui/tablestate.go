@@ -35,7 +35,7 @@ type tableNode struct {
 	herd, name string
 	stored     *v1.ManagedTable // nil if the table does not exist
 	writers    []*tableWriter
-	inputs     []*tableNode // what the writers read, apart from the table itself
+	inputs     []*tableNode // what the view or the writers read, apart from the table itself
 
 	state, reason string
 }
@@ -119,7 +119,13 @@ func assessTables(stored []*v1.ManagedTable, writers []*tableWriter) (ordered []
 		return byKey[t.key()]
 	}
 	for _, t := range stored {
-		node(t.GetHerd(), t.GetName()).stored = t
+		n := node(t.GetHerd(), t.GetName())
+		n.stored = t
+		for _, read := range t.GetDefinition().GetReads() {
+			if other, _ := plan.SplitHerd(read, ""); other == "" {
+				n.inputs = append(n.inputs, node(t.GetHerd(), read))
+			}
+		}
 	}
 	for _, w := range writers {
 		for _, name := range w.writes {

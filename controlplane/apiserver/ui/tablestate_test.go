@@ -67,3 +67,22 @@ func TestGraphOfTables(t *testing.T) {
 		t.Errorf("the tables around m are %s, want z m a", got)
 	}
 }
+
+func TestViewsFollowTheirTables(t *testing.T) {
+	view := func(name string, reads ...string) *v1.ManagedTable {
+		return &v1.ManagedTable{Name: name, Definition: &v1.TableDefinition{Query: "…", Reads: reads}}
+	}
+	stored := []*v1.ManagedTable{view("above", "direct"), view("broken", "dropped"), view("direct", "shop.orders"), view("foreign", "prod.public.t"), {Name: "shop.orders"}}
+	writer := &tableWriter{Schedule: &v1.Schedule{Name: "shop.load", PartitionBy: "day"}, writes: []string{"shop.orders"}, unfinished: []*v1.SchedulePartition{{State: "failed"}}}
+	all := assessTables(stored, []*tableWriter{writer})
+	var got []string
+	for _, table := range all {
+		got = append(got, table.name+": "+table.state)
+	}
+	if want := "shop.orders: failed, direct: stale, above: stale, dropped: missing, broken: stale, foreign: no schedule"; strings.Join(got, ", ") != want {
+		t.Errorf("got %q, want %s", got, want)
+	}
+	if list, err := render(tableList(all)); err != nil || !strings.Contains(string(list), "shop.<wbr>load") {
+		t.Errorf("a name cannot break after its dot: %s, %v", list, err)
+	}
+}
