@@ -22,9 +22,9 @@ func newForgetCmd() *cobra.Command {
 	var list, local bool
 	c := &cobra.Command{
 		Use: "forget VALUE...", Short: "Erase a person's data from the cluster",
-		Long: `Delete every row in which a pii column has one of the given values. The command covers the outputs, dead
-letters and annotations of a herd's runs, the checkpoints of its streams, and its cached language model
-responses. Running streams restart from the cleaned checkpoint.
+		Long: `Delete every row in which a pii column has one of the given values. The command covers a herd's tables, the
+outputs, dead letters and annotations of its runs, the checkpoints of its streams, and its cached language
+model responses. Running streams restart from the cleaned checkpoint.
 
 This cannot be undone, so try --dry-run first. Pass - to read one value per line from standard input,
 which keeps the values out of your shell history.
