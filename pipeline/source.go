@@ -11,6 +11,6 @@ import "embed"
 
 // Source contains the source files of the engine, its formats and transports, and the runtime.
 //
-//go:embed connect contract edge engine execstep expr format gostep lang llm local logical operator planner runtime scratch spill state tabledir tasks vector
+//go:embed connect contract edge engine execstep expr format gostep lang llm local logical operator parallel planner runtime scratch spill state tabledir tasks vector
 //go:embed go.mod.txt go.sum.txt
 var Source embed.FS
