@@ -40,6 +40,7 @@ func AddPools(s *model.Spec, p *plan.Plan) {
 	if s.Scaling == nil {
 		return
 	}
+	s.Scaling.UsesNodeEngine = !p.Native
 	all, _ := p.TaskSlices()
 	for _, sl := range all {
 		pool := p.PoolOf(sl)

@@ -26,6 +26,8 @@ type ScalingSpec struct {
 	FixedMemory []string `json:"fixed_memory,omitempty"`
 	// Pools has an entry for each slice that may need workers although its input is small. It requires feature.Pools.
 	Pools map[string]Pool `json:"pools,omitempty"`
+	// UsesNodeEngine is set if the bundle has no binary, so each process has the release of its node. It requires feature.Pools.
+	UsesNodeEngine bool `json:"uses_node_engine,omitempty"`
 }
 
 // Pool holds the fields of plan.Pool that affect placement.

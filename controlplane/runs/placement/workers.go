@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -165,6 +166,10 @@ func (p *placer) poolOf(v barn.View, slice string, change *lifecycle.WorkerChang
 	if d := pool.Slice.Domain; d != "" {
 		ns := p.nodes[home.Node]
 		pool.Slice.Labels = append(slices.Clip(pool.Slice.Labels), d+"="+ns.AllLabels(home.Node)[d])
+	}
+	// This release's coordinator would reject the workers that run the engine of release 0.4.
+	if ns := p.nodes[coordinator.Node]; spec.Scaling.UsesNodeEngine && ns.Has(feature.NodePlanVersion5) {
+		pool.Slice.Labels = append(slices.Clip(pool.Slice.Labels), feature.NodePlanVersion5)
 	}
 	for i := range all {
 		if spec.KeepsWorkersAway(&all[i], change.Home) {

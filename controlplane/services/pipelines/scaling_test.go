@@ -73,7 +73,12 @@ func (s *scalingCluster) work(ctx context.Context, a *v1.SliceAssignment) inproc
 // start submits a run with a large input and waits until its resized attempt is running.
 func (s *scalingCluster) start(requires plan.Requires) *v1.Run {
 	s.T.Helper()
-	req := s.Request(inprocess.SlicesPlan(1, requires, plan.Affinity{}))
+	return s.startPlan(inprocess.SlicesPlan(1, requires, plan.Affinity{}))
+}
+
+func (s *scalingCluster) startPlan(p *plan.Plan) *v1.Run {
+	s.T.Helper()
+	req := s.Request(p)
 	req.TaskBytes = 4096
 	run, err := s.Runs().Submit(s.Context(), req)
 	if err != nil {
@@ -380,6 +385,31 @@ func TestRunWithoutSpaceOnOldWorkersIsNotDivided(t *testing.T) {
 		s.exits <- inprocess.Exit{Exit: tt.exit}
 		if run = s.awaitEpoch(run, 3); run.Scaling.SingleReason == "" || run.Regions[0].Retries != 0 {
 			t.Errorf("%v: run = %v, want one that is not divided and has all its retries", tt, run)
+		}
+	}
+}
+
+// A coordinator rejects the workers that run the engine of release 0.4, but the coordinator of that release uses any.
+func TestWorkersOfAMixedCluster(t *testing.T) {
+	all := []string{"w1", "w2", "w3", "w4"}
+	for _, upgraded := range [][]string{{"w1", "w4"}, {"w2", "w3"}} {
+		for _, hasBinary := range []bool{false, true} {
+			s := newScalingCluster(inprocess.OneNode(t), len(all), func(a *inprocess.Agent) {
+				if slices.Contains(upgraded, a.Name) {
+					a.Features = []string{feature.NodePlanVersion5}
+				}
+			})
+			p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
+			p.Native = hasBinary
+			run, want := s.startPlan(p), all
+			if !hasBinary && slices.Contains(upgraded, run.Regions[0].Slices[0].Node) {
+				want = upgraded
+			}
+			s.report(run, &v1.TaskReport{Want: 3})
+			run = s.AwaitRun(run.Id, "has workers", func(r *v1.Run) bool { return int(r.Scaling.Workers) >= len(want)-1 })
+			if got := slices.Sorted(maps.Values(inprocess.NodesOf(run))); !slices.Equal(got, want) {
+				t.Errorf("upgraded %v, own binary %v: nodes = %v, want %v", upgraded, hasBinary, got, want)
+			}
 		}
 	}
 }
