@@ -3,6 +3,7 @@ package execstep
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"runtime"
 	"sync"
@@ -33,7 +34,8 @@ type pool struct {
 	idle      []*process
 	size      int   // idle, busy and starting processes
 	users     int   // workers that have a process or wait for one
-	err       error // the first failure; it ends the step
+	err       error // the first failure other than a crash; it ends the step
+	startErr  error // the crash of a starting process, until a worker has received it
 	startTime time.Duration
 	waited    time.Duration // by workers, less what starts have used up
 }
@@ -78,6 +80,11 @@ func (p *pool) take(ctx context.Context) (*process, error) {
 			p.users--
 			return nil, err
 		}
+		if err := p.startErr; err != nil {
+			p.startErr = nil
+			p.users--
+			return nil, err
+		}
 		if last := len(p.idle) - 1; last >= 0 {
 			proc := p.idle[last]
 			p.idle = p.idle[:last]
@@ -96,19 +103,22 @@ func (p *pool) wake() {
 	p.changed.Broadcast()
 }
 
-// put makes a process idle, or records its failure. A cancelled task loses its process without ending the step. The
-// caller holds mu.
+// put makes a process idle, or records its failure. A crash or a cancelled task costs only the process, because
+// further tasks use the pool. The caller holds mu.
 func (p *pool) put(ctx context.Context, proc *process, err error) {
 	if err == nil {
 		p.idle = append(p.idle, proc)
 	} else {
 		p.size--
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && !isCrash(err) {
 		p.err = cmp.Or(p.err, err)
 	}
 	p.changed.Broadcast()
 }
+
+// isCrash reports whether a process has ended in a way that another one may not.
+func isCrash(err error) bool { return errors.Is(err, errExited) && errors.Is(err, errs.Internal) }
 
 // grow adds processes after proc has been busy for the given time. The caller holds mu.
 func (p *pool) grow(proc *process, busy time.Duration) {
@@ -132,6 +142,9 @@ func (p *pool) add() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.startTime = time.Since(began)
+		if isCrash(err) {
+			p.startErr = err
+		}
 		p.put(p.ctx, proc, err)
 	})
 }
