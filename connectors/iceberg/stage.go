@@ -183,7 +183,8 @@ func errStaged(err error) error {
 	return connector.Invalid("run the pipeline again, and do not remove orphan files from the table meanwhile", "the staged files are missing or damaged: %w", err)
 }
 
-// fits reports whether the files are valid in a table. Any later schema can read the columns whose IDs were final.
+// fits reports whether the files are valid in a table. Any later schema can read the columns whose IDs were final, but
+// the values belong to the column that has their name now.
 func (s *stagedChunk) fits(t *table) bool {
 	spec := t.spec(s.Spec.ID())
 	return (s.Table == "" || s.Table == t.UUID) && spec != nil && spec.Equals(s.Spec) && s.hasNewFields(t.fields(), s.Schema.Fields)
@@ -196,7 +197,8 @@ func (s *stagedChunk) hasNewFields(current, staged []field) bool {
 			now = current[i]
 		}
 		differs := now.Name != f.Name || now.Type.String() != f.Type.String() || now.Required != f.Required
-		if f.ID > s.LastColumnID && differs || !s.hasNewFields(now.Type.fields, f.Type.fields) {
+		isReplaced := now.Name != f.Name && indexOfName(current, f.Name) >= 0
+		if f.ID > s.LastColumnID && differs || isReplaced || !s.hasNewFields(now.Type.fields, f.Type.fields) {
 			return false
 		}
 	}
@@ -316,8 +318,8 @@ func (s *stagedChunk) share(other *stagedChunk) {
 	}
 }
 
-// filesFor returns the chunk's files. If another writer has created the table or taken the IDs of new columns
-// meanwhile, it first writes them again.
+// filesFor returns the chunk's files. If another writer has created the table, replaced a column or taken the IDs of
+// new columns meanwhile, it first writes them again.
 func (s *stagedChunk) filesFor(ctx context.Context, t *table) ([]iceberg.DataFile, error) {
 	files, err := s.dataFiles()
 	if err != nil || s.fits(t) {

@@ -72,7 +72,7 @@ func TestStagedModes(t *testing.T) {
 }
 
 // Tasks are repeated and killed, commits fail before and after they apply, and another writer creates the table, adds
-// columns and expires snapshots between staging and the commit.
+// or replaces columns and expires snapshots between staging and the commit.
 func TestRandomStaging(t *testing.T) {
 	for seed := range testenv.Uint(t, "RUNINK_ICEBERG_SEEDS", 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { testRandomStaging(t, rand.New(rand.NewPCG(seed, 1))) })
@@ -107,6 +107,11 @@ func testRandomStaging(t *testing.T, random *rand.Rand) {
 			want = append(want, fmt.Sprint(run, " other ", other))
 			table.set("write.object-storage.enabled=" + pick("true", "false"))
 		}
+		if random.IntN(2) == 0 && table.replaceColumn(column) {
+			for i := range want {
+				want[i] = strings.TrimSuffix(want[i], column)
+			}
+		}
 		table.wantNamedValues(want)
 		if random.IntN(4) == 0 {
 			f.check(f.connector.Abort(t.Context(), f.sink, id))
@@ -129,6 +134,19 @@ func testRandomStaging(t *testing.T, random *rand.Rand) {
 		table.wantNamedValues(want)
 		table.wantNoOrphans()
 	}
+}
+
+// replaceColumn drops a column and adds one with the same name. It returns false if there is no such column.
+func (f *fixture) replaceColumn(name string) bool {
+	if t, err := f.client.load(f.Context()); errors.Is(err, errNoTable) || indexOfName(must(t, err).fields(), name) < 0 {
+		return false
+	}
+	f.edit(func(t *table, m object) {
+		next := schema{Type: "struct", ID: len(t.Schemas), Fields: slices.Clone(t.fields())}
+		next.Fields[indexOfName(next.Fields, name)].ID = t.LastColumnID + 1
+		m["schemas"], m["current-schema-id"], m["last-column-id"] = append(t.Schemas, next), next.ID, t.LastColumnID+1
+	})
+	return true
 }
 
 // wantNamedValues compares the id, the name and the one other value of each row. That value must be its column's name.
