@@ -94,7 +94,7 @@ func (e *etlBench) measureOutputPath(ctx context.Context) error {
 	)
 }
 
-// measureSuccession kills the coordinator of the sort after two stages, and counts the finished stages that run again.
+// measureSuccession kills the coordinator of the sort after at least two stages, and counts the finished stages that run again.
 func (e *etlBench) measureSuccession(ctx context.Context) error {
 	job := etlJobs[1]
 	dir, bundle, err := e.buildJob(ctx, job, 3)
@@ -117,7 +117,8 @@ func (e *etlBench) measureSuccession(ctx context.Context) error {
 	return e.report(measure.Result{Name: "etl/repeated-stages", Value: float64(len(repeated)), Unit: "stages", Note: note})
 }
 
-// killCoordinator waits until a run is halfway through a stage after its second, and returns the number of finished stages.
+// killCoordinator waits until a run has begun to save its work, and is halfway through a stage after its second. It returns the
+// number of finished stages.
 func (e *etlBench) killCoordinator(ctx context.Context, id string) (finished int, _ error) {
 	var run *v1.Run
 	err := wait.Until(ctx, "the third stage", func() (err error) {
@@ -127,6 +128,9 @@ func (e *etlBench) killCoordinator(ctx context.Context, id string) (finished int
 		stages := run.GetScaling().GetStages()
 		if finished = len(stages) - 1; finished < 2 || 2*stages[finished].Done < stages[finished].Tasks {
 			return errors.New("the run is in an earlier stage")
+		}
+		if stages[0].Saved == 0 {
+			return errors.New("the run is too young to save its work")
 		}
 		return nil
 	})
