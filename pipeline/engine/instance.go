@@ -102,6 +102,9 @@ func (in *blockInstance) InOrder() error {
 // Context implements operator.Output.
 func (in *blockInstance) Context() context.Context { return in.w.llmCtx }
 
+// Cancelled implements operator.Output.
+func (in *blockInstance) Cancelled() error { return in.w.cancelled() }
+
 // Track implements operator.Output.
 func (in *blockInstance) Track(at *operator.Progress) {
 	in.progress = at

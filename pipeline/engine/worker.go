@@ -156,8 +156,8 @@ func (w *worker) queue(e *edge, f []byte, rows int) error {
 
 // deliver passes rows in the edge's schema to the edge's reader in this slice.
 func (w *worker) deliver(e *edge, sent *vector.Batch) (err error) {
-	if w.limiter != nil && w.limiter.ctx.Err() != nil { // Joins can turn one chunk into hours of work.
-		return context.Cause(w.limiter.ctx)
+	if err := w.cancelled(); err != nil { // Joins can turn one chunk into hours of work.
+		return err
 	}
 	b, caller := e.to, w.cur
 	if !isRetraction(sent.From) {
@@ -179,4 +179,12 @@ func (w *worker) deliver(e *edge, sent *vector.Batch) (err error) {
 		w.enter(caller)
 	}
 	return err
+}
+
+// cancelled returns the cause if the worker's stage has been cancelled.
+func (w *worker) cancelled() error {
+	if w.limiter == nil || w.limiter.ctx.Err() == nil {
+		return nil
+	}
+	return context.Cause(w.limiter.ctx)
 }

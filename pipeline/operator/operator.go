@@ -152,6 +152,9 @@ type Output interface {
 	Track(*Progress)
 	// Context returns a context that is cancelled when any batch fails.
 	Context() context.Context
+	// Cancelled returns an error once the result of this batch is no longer needed. Emit checks that too, so only a step
+	// that can work long without a result has to call it.
+	Cancelled() error
 }
 
 // Progress identifies the row of the first input that a step is processing.

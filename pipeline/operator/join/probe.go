@@ -132,6 +132,9 @@ func (p *prober) recordUnmatched(n int, out operator.Output) {
 // filterPairs keeps the pairs that satisfy the where= condition. If the evaluation fails for a pair, its stream row
 // is rejected.
 func (p *prober) filterPairs(in, right *vector.Batch, out operator.Output) error {
+	if err := out.Cancelled(); err != nil {
+		return err
+	}
 	p.testPairs(in, right)
 	return operator.RejectEach(out, in, p.rowErrs)
 }
