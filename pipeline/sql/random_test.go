@@ -75,6 +75,16 @@ func (g *generator) condition(tables []string, depth int) string {
 		strings.Replace(g.pick("EXISTS", "NOT EXISTS", "? IN", "? NOT IN", "? "+operator+" ANY", "? "+operator+" ALL"), "?", g.column(tables), 1), sub, g.aliases)
 }
 
+// equality compares two keys. Some of its forms match nulls, and others only resemble those.
+func (g *generator) equality(a, b string) string {
+	if g.IntN(4) > 0 {
+		return a + " = " + b
+	}
+	return strings.NewReplacer("$a", a, "$b", b).Replace(g.pick(
+		"($a = $b OR $a IS NULL AND $b IS NULL)", "($b IS NULL AND $a IS NULL OR $a = $b)", "NOT ($a = $b OR $a IS NULL AND $b IS NULL)",
+		"($a = $b OR $a IS NULL AND $a IS NULL)", "($a = $b OR $a IS NULL OR $b IS NULL)", "($a = $b OR $a IS NULL AND $b IS NOT NULL)"))
+}
+
 // from returns a FROM clause and its aliases.
 func (g *generator) from(outer []string, depth int) (clause string, own []string) {
 	for i := range 1 + g.IntN(4)*g.IntN(2) {
@@ -86,7 +96,7 @@ func (g *generator) from(outer []string, depth int) (clause string, own []string
 		own = append(own, fmt.Sprint("t", g.aliases))
 		if item += " " + own[i]; i > 0 {
 			kind := g.pick("", "", "LEFT ", "RIGHT ", "FULL ")
-			item = fmt.Sprintf(" %sJOIN %s ON %s = %s", kind, item, g.column(own[:i]), g.column(own[i:]))
+			item = fmt.Sprintf(" %sJOIN %s ON %s", kind, item, g.equality(g.column(own[:i]), g.column(own[i:])))
 			if g.IntN(3) == 0 {
 				item += " AND " + g.condition(own, 0)
 			}

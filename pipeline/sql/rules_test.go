@@ -84,3 +84,19 @@ func TestPlansOfRules(t *testing.T) {
 		})
 	}
 }
+
+func TestSpelledOutNullMatchIsAKey(t *testing.T) {
+	for _, query := range []string{
+		"SELECT city FROM orders o JOIN shops s ON %s",
+		"SELECT city FROM orders o, shops s WHERE %s",
+		"SELECT city FROM orders o LEFT JOIN shops s ON %s AND open",
+		"SELECT city FROM orders o FULL JOIN shops s ON %s",
+	} {
+		want := printedSteps(t, fmt.Sprintf(query, "s.id IS NOT DISTINCT FROM o.shop"))
+		for _, condition := range []string{"(s.id = o.shop OR s.id IS NULL AND o.shop IS NULL)", "(o.shop IS NULL AND s.id IS NULL OR s.id = o.shop)"} {
+			if got := printedSteps(t, fmt.Sprintf(query, condition)); got != want {
+				t.Errorf("%s has the steps\n%swant\n%s", fmt.Sprintf(query, condition), got, want)
+			}
+		}
+	}
+}

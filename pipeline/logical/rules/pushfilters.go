@@ -104,7 +104,7 @@ func (o *Optimizer) pushInto(r logical.Relation, conditions []*logical.Expr) log
 func (o *Optimizer) pushIntoFixedJoin(j *logical.Join, conditions []*logical.Expr) logical.Relation {
 	leftColumns, rightColumns := logical.SetOf(logical.Outputs(j.Left)), logical.SetOf(logical.Outputs(j.Right))
 	left, above := partition(conditions, func(c *logical.Expr) bool { return j.Kind != logical.FullJoin && leftColumns.Covers(c) })
-	right, on := partition(j.Conditions, func(c *logical.Expr) bool { return j.Kind != logical.FullJoin && rightColumns.Covers(c) })
+	right, on := partition(o.withNullMatches(j.Conditions), func(c *logical.Expr) bool { return j.Kind != logical.FullJoin && rightColumns.Covers(c) })
 	return logical.Where(&logical.Join{Kind: j.Kind, Left: o.pushDown(j.Left, left), Right: o.pushDown(j.Right, right), Conditions: on, At: j.At}, above...)
 }
 

@@ -40,6 +40,8 @@ type Optimizer struct {
 	regroup func(*logical.Aggregate) *logical.Aggregate
 	steps   Steps
 
+	isStream bool // A query reads an unbounded table.
+
 	readers      readerConditions
 	findsReaders bool // This optimizer only fills readers, and its plan is discarded.
 }
@@ -56,6 +58,7 @@ func (o *Optimizer) applies(rule Rule) bool { return !slices.Contains(o.disabled
 
 // Optimize applies the rules that change the tree. The others are applied while it is lowered to steps.
 func (o *Optimizer) Optimize(r logical.Relation) logical.Relation {
+	o.isStream = logical.IsUnbounded(r)
 	o.readers = o.findReaders(r)
 	o.findShared(r)
 	return o.pushDown(r, nil)

@@ -23,7 +23,7 @@ func (o *Optimizer) findReaders(root logical.Relation) readerConditions {
 		_, isReader := r.(*logical.Reuse)
 		hasReaders = hasReaders || isReader
 	})
-	if !hasReaders || !o.applies(FilterSharedResults) || logical.IsUnbounded(root) {
+	if !hasReaders || !o.applies(FilterSharedResults) || o.isStream {
 		return nil
 	}
 	trial := New(o.expand, slices.Concat(o.disabled, []Rule{OrderJoins, Preaggregate})) // These would read statistics.
