@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/local"
 )
@@ -76,7 +77,11 @@ func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
 	case q.Out == "", q.Out == "-":
 		return fetch(c.OutOrStdout())
 	case len(sink.Files) > 0:
-		return fetchFiles(c, api, run, out, local.BaseDir(sink, q.Dir))
+		root, err := files.RootOf(sink, q.Dir, q.Params)
+		if err != nil {
+			return err
+		}
+		return fetchFiles(c, api, run, out, root.Dir)
 	}
 	return fetchTo(c, paths[sink.Name], fetch)
 }

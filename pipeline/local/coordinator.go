@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -268,13 +267,11 @@ func (c *coordinator) publisher(b *plan.Block, s *streaming.Stream) *streaming.P
 			c.stdoutTargets[b.Name] = &stdoutTarget{w: cmp.Or[io.Writer](c.opt.Stdout, os.Stdout)}
 		}
 		p.Target = c.stdoutTargets[b.Name]
-	case len(b.Files) > 0 && filepath.IsAbs(strings.TrimPrefix(b.URI, "file://")):
-		p.Target = numberedTarget{ledger: ledger, dir: string(filepath.Separator), multiFile: true, mode: mode}
+	case len(b.Files) > 0:
+		root, _ := files.RootOf(b, c.localRun.dir, c.params) // Paths has already reported any error
+		p.URI, p.Target = "file://"+p.URI, numberedTarget{ledger: ledger, root: &root, mode: mode}
 	case b.Flow != nil && b.Flow.Numbered:
-		p.URI, p.Target = "file://"+p.URI, numberedTarget{ledger: ledger, dir: c.localRun.dir, multiFile: len(b.Files) > 0, mode: mode}
-		if len(b.Files) == 0 { // The path already includes the directory.
-			p.Target = numberedTarget{ledger: ledger, mode: mode}
-		}
+		p.URI, p.Target = "file://"+p.URI, numberedTarget{ledger: ledger, mode: mode}
 	default:
 		p.Target = appendTarget{b.Name, p.URI, mode}
 	}

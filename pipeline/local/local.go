@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"github.com/runink/runink/internal/data/quality"
@@ -188,7 +187,11 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 			continue
 		}
 		if len(b.Files) > 0 {
-			l.sinks[b.Name] = &files.MultiFileSink{Dir: BaseDir(&b, l.dir), Mode: mode}
+			root, err := files.RootOf(&b, l.dir, l.params)
+			if err != nil {
+				return nil, blockError(l.plan, &b, err)
+			}
+			l.sinks[b.Name] = &files.MultiFileSink{ArchiveRoot: root, Mode: mode}
 			continue
 		}
 		if l.opt.DirectStdout && paths[b.Name] == files.StdoutPath {
@@ -291,14 +294,6 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 		l.opt.Progress(res.Counts)
 	}
 	return res, nil
-}
-
-// BaseDir returns the directory that the file names of a partitioned sink are relative to. dir is as in Run.
-func BaseDir(sink *plan.Block, dir string) string {
-	if filepath.IsAbs(strings.TrimPrefix(sink.URI, "file://")) {
-		return string(filepath.Separator)
-	}
-	return dir
 }
 
 // job returns the Job for a slice. paths is the result of Paths.

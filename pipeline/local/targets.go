@@ -71,10 +71,9 @@ func (appendTarget) TakesAnyFile() {}
 
 // numberedTarget is a Target that writes new files for each delivery.
 type numberedTarget struct {
-	ledger    string // path of the hidden file that records the last publication
-	dir       string // base directory for relative URIs
-	multiFile bool   // each delivery is an archive of files
-	mode      os.FileMode
+	ledger string             // path of the hidden file that records the last publication
+	root   *files.ArchiveRoot // set if each delivery is an archive of files
+	mode   os.FileMode
 }
 
 // Deliver implements Target.
@@ -126,10 +125,10 @@ func checkLedger(path string, d *streaming.Delivery) error {
 }
 
 func (n numberedTarget) write(ctx context.Context, d *streaming.Delivery) error {
-	if n.multiFile {
-		return (&files.MultiFileSink{Dir: n.dir, Mode: n.mode}).Extract(ctx, d.File, d.Size)
+	if n.root != nil {
+		return (&files.MultiFileSink{ArchiveRoot: *n.root, Mode: n.mode}).Extract(ctx, d.File, d.Size)
 	}
-	path, err := files.FilePath(d.URI, n.dir)
+	path, err := files.FilePath(d.URI, "") // The path already includes the directory.
 	if err != nil {
 		return err
 	}

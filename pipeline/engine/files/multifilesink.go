@@ -26,7 +26,7 @@ import (
 //
 // It keeps the names of all files in memory, but has at most fileConcurrency files open.
 type MultiFileSink struct {
-	Dir  string // base directory for the names in the archive
+	ArchiveRoot
 	Mode os.FileMode
 
 	archive     *os.File
@@ -87,7 +87,7 @@ func (s *MultiFileSink) prepare(ctx context.Context, archive *os.File, size int6
 		return errs.E(errs.Corrupt, op, "%w", err)
 	}
 	for _, f := range contents {
-		if name := f.URI[len(scheme):]; !filepath.IsLocal(name) || s.namePattern != nil && !s.namePattern.MatchString(name) {
+		if name := f.URI[len(scheme):]; !s.allows(name) || s.namePattern != nil && !s.namePattern.MatchString(name) {
 			return errs.E(errs.Corrupt, op, "the archive contains the file %q, which does not match the sink's URI", name).
 				WithHint("nothing was written; check what the pipeline's Go steps do")
 		}
@@ -274,7 +274,7 @@ func (s *MultiFileSink) closeArchive() error {
 //
 // Errors: Corrupt if the archive contains such a file. In that case nothing is written.
 func Unpack(ctx context.Context, archive *os.File, dir, uri string) error {
-	s := &MultiFileSink{Dir: dir, Mode: FileModeSink, archive: archive, namePattern: fileNamePattern(uri)}
+	s := &MultiFileSink{ArchiveRoot: ArchiveRoot{Dir: dir}, Mode: FileModeSink, archive: archive, namePattern: fileNamePattern(uri)}
 	info, err := archive.Stat()
 	if err != nil {
 		return errors.Join(WrapError("prepare output", err), archive.Close())
