@@ -209,7 +209,8 @@ func (c *exampleOutput) SetOrigins(b *vector.Batch, _ uint64) {
 func (c *exampleOutput) Annotate(*vector.Origins, []operator.PendingAnnotation) error { return nil }
 func (c *exampleOutput) Track(*operator.Progress)                                     {}
 func (c *exampleOutput) Context() context.Context                                     { return c.ctx }
-func (c *exampleOutput) Cancelled() error                                             { return context.Cause(c.ctx) }
+
+func (c *exampleOutput) Cancelled() error { return context.Cause(c.ctx) }
 
 func (c *exampleOutput) drain(h operator.Holder) error {
 	results, err := h.Drain(c.ctx, true)
