@@ -37,6 +37,7 @@ type Join struct {
 	usedColumns  []bool // the output columns in use
 	inequalities []inequality
 	onlyAsOf     bool // the inequality of asof= is the whole condition
+	oneSuffices  bool // a semi or anti join whose whole condition is one inequality
 
 	buildSide
 }

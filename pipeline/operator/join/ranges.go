@@ -78,6 +78,7 @@ func (j *Join) findInequalities() error {
 		}
 	}
 	j.onlyAsOf = j.Block.Step.AsOf && len(parts) == 1
+	j.oneSuffices = (j.semi || j.anti) && len(parts) == 1
 	return nil
 }
 
@@ -115,8 +116,10 @@ const minRangeRows = 8
 type rangeIndex struct {
 	byKey    rowLists
 	onlyAsOf bool
-	rows     []int32
-	first    []uint64
+	// oneSuffices is true if any row that satisfies the first inequality decides the result for a left row.
+	oneSuffices bool
+	rows        []int32
+	first       []uint64
 	// second is a segment tree of the least words of the second inequality, or nil. Node i has the children 2i and
 	// 2i+1, and the leaves start at len(rows).
 	second []uint64
@@ -147,7 +150,7 @@ func (j *Join) newRangeIndex(right *vector.Batch, byKey rowLists) *rangeIndex {
 		}
 		words[i] = q.words(nil, v, uint64(vector.Bit(q.nullMatches))-1)
 	}
-	x := &rangeIndex{byKey: byKey, onlyAsOf: j.onlyAsOf, rows: slices.Clone(byKey.rows)}
+	x := &rangeIndex{byKey: byKey, onlyAsOf: j.onlyAsOf, oneSuffices: j.oneSuffices && j.Combine == nil, rows: slices.Clone(byKey.rows)}
 	for i := 1; i < len(starts); i++ {
 		slices.SortFunc(x.rows[starts[i-1]:starts[i]], func(a, b int32) int { return cmp.Compare(words[0][a], words[0][b]) })
 	}
@@ -216,6 +219,8 @@ func (x *rangeIndex) appendInRange(dst []int32, words []*vector.Vector, row int,
 			start--
 		}
 		dst = append(dst, x.rows[start:to]...)
+	case x.oneSuffices && x.first[from] < word:
+		dst = append(dst, x.rows[from])
 	case x.second != nil:
 		dst = x.appendAtMost(dst, from, to, uint64(words[1].N[row]))
 	case (to-from)*minRangeRows <= end-from:
