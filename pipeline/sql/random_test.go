@@ -96,7 +96,11 @@ func (g *generator) from(outer []string, depth int) (clause string, own []string
 		own = append(own, fmt.Sprint("t", g.aliases))
 		if item += " " + own[i]; i > 0 {
 			kind := g.pick("", "", "LEFT ", "RIGHT ", "FULL ")
-			item = fmt.Sprintf(" %sJOIN %s ON %s", kind, item, g.equality(g.column(own[:i]), g.column(own[i:])))
+			key := g.column(own[:i])
+			if i > 1 && g.IntN(3) == 0 { // A key may read several tables.
+				key = fmt.Sprintf(g.pick("(%s + %s)", "coalesce(%s, %s)"), key, g.column(own[:i]))
+			}
+			item = fmt.Sprintf(" %sJOIN %s ON %s", kind, item, g.equality(key, g.column(own[i:])))
 			if g.IntN(3) == 0 {
 				item += " AND " + g.condition(own, 0)
 			}
@@ -178,6 +182,10 @@ func TestRandomQueries(t *testing.T) {
 		"s": "FROM (VALUES (0, 1, 2), (1, NULL, NULL), (2, 2, 1), (2, 3, 1)) v (a, b, c)",
 		"u": "FROM (VALUES (1, 2, 3), (3, 1, 1), (4, 0, 2)) v (a, b, c)",
 	})
+	// DuckDB turns a = b OR a IS NULL AND b IS NULL into IS NOT DISTINCT FROM even under NOT, which changes the result.
+	if _, err := d.duckdb.Query("SET disabled_optimizers = 'expression_rewriter'"); err != nil {
+		t.Fatal(err)
+	}
 	compared := 0
 	for seed := *firstSeed; seed < *firstSeed+uint64(*randomQueries); seed++ {
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
