@@ -106,6 +106,27 @@ func TestPlansFollowTheData(t *testing.T) {
 	}
 }
 
+// Each of these queries tests billions of pairs on large tables if it gets another plan.
+func TestPlansAvoidTestingAllPairs(t *testing.T) {
+	compileQuery := star(t, "parquet")
+	const few, byKey = "sales s, products p, customers c WHERE p.id < 3 AND ", "((sales cross products) inner customers)"
+	for _, c := range []struct{ from, want string }{
+		{few + "s.customer + p.id = c.id", byKey},
+		{few + "c.id = greatest(s.customer, p.id)", byKey},
+		{few + "c.id IS NOT DISTINCT FROM coalesce(s.customer, p.id)", byKey},
+		{"sales s WHERE EXISTS (FROM sales o WHERE o.product <> s.customer)", "(sales semi groups of sales)"},
+		{"sales s WHERE NOT EXISTS (FROM sales o WHERE o.product > s.product)", "(sales anti groups of sales)"},
+		{"sales s WHERE EXISTS (FROM sales o WHERE o.product = s.product AND o.product + s.id < 0)", "(sales semi groups of sales)"},
+		// Grouping would remove no rows here, and a join by keys alone already ignores duplicates.
+		{"sales s WHERE EXISTS (FROM sales o WHERE o.product = s.product AND o.id <> s.id)", "(sales semi sales)"},
+		{"sales s WHERE EXISTS (FROM sales o WHERE o.product = s.customer)", "(sales semi sales)"},
+	} {
+		if got := shape(compileQuery("SELECT * FROM " + c.from).Plans[0], "query"); got != c.want {
+			t.Errorf("%s:\ngot %s, want %s", c.from, got, c.want)
+		}
+	}
+}
+
 func TestManyTables(t *testing.T) {
 	from, conditions := []string{"shops t0"}, []string{"t7.id = 2"}
 	for i := 1; i < 20; i++ {

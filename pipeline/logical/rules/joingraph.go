@@ -44,7 +44,9 @@ type keyClass struct {
 type predicate struct {
 	*logical.Expr
 	leaves []int
-	isKey  bool
+	isKey  bool // It equates a value of one leaf with a value of another.
+	// sides holds the leaves that each side reads, if the predicate is an equality of more than two leaves.
+	sides [2][]int
 }
 
 func canReorder(j *logical.Join) bool {
@@ -74,6 +76,8 @@ func (o *Optimizer) orderJoins(j *logical.Join, conditions []*logical.Expr) logi
 		p := &predicate{Expr: c, leaves: g.leavesOf(c)}
 		if len(p.leaves) == 2 {
 			_, _, p.isKey = logical.SidesOf(c, g.leaves[p.leaves[0]].columns)
+		} else if len(p.leaves) > 2 && (c.Op == logical.OpEqual || c.Op == logical.OpSame) {
+			p.sides = [2][]int{g.leavesOf(c.Args[0]), g.leavesOf(c.Args[1])}
 		}
 		if logical.MayMove(c) || p.isKey {
 			g.predicates = append(g.predicates, p)
@@ -210,6 +214,9 @@ func (g *joinGraph) build(t *joinTree) logical.Relation {
 	j := &logical.Join{Kind: logical.InnerJoin, Left: g.build(t.left), Right: g.build(t.right), Conditions: conditions, At: g.at}
 	if d := t.right.dependent; d != nil {
 		j.Kind, j.Conditions, j.At, above = d.Kind, d.Conditions, d.At, conditions
+	}
+	if t.rows > 0 && j.Kind.OnlyFilters() {
+		j.Right = g.distinctCandidates(j)
 	}
 	if t.rows > 0 && g.applies(RestrictGroups) { // The order of a stream's joins does not depend on estimates.
 		j.Left, j.Right = g.restrictGroups(j.Left, j.Right, j.Conditions)

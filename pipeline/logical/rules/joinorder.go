@@ -60,6 +60,13 @@ func (p *predicate) appliesAt(left, right *joinTree) bool {
 	return !left.hasAll(p.leaves) && (right.dependent != nil || !right.hasAll(p.leaves))
 }
 
+// isKeyAt reports whether a predicate that applies at the join of two trees is a key of that join. a.x + b.y = c.z is a
+// key only if a and b are in one tree and c is in the other.
+func (p *predicate) isKeyAt(left, right *joinTree) bool {
+	a, b := p.sides[0], p.sides[1]
+	return p.isKey || len(a) > 0 && (left.hasAll(a) && right.hasAll(b) || left.hasAll(b) && right.hasAll(a))
+}
+
 func (g *joinGraph) leafTrees() (trees []*joinTree) {
 	for i, leaf := range g.leaves {
 		t := &joinTree{leaf: i, dependent: leaf.dependent, has: make([]bool, len(g.leaves))}
@@ -204,7 +211,7 @@ func (g *joinGraph) estimateJoin(left, right *joinTree) (rows, cost float64) {
 	for _, p := range g.predicates {
 		switch {
 		case !p.appliesAt(left, right):
-		case p.isKey && right.dependent == nil:
+		case p.isKeyAt(left, right) && right.dependent == nil:
 			columns := logical.ColumnsOf(p.Expr)
 			combinations, limit = combinations*g.keyDomain(columns), max(limit, smallestTable(columns))
 		default:

@@ -11,6 +11,11 @@ import (
 //
 //	SELECT city, sum(x) FROM sales JOIN shops USING (shop) GROUP BY city
 //	→ SELECT city, sum(x) FROM (SELECT shop, sum(x) AS x FROM sales GROUP BY shop) JOIN shops USING (shop) GROUP BY city
+//
+// It also removes duplicates from the right side of a semi or anti join that tests pairs of rows.
+//
+//	a SEMI JOIN b ON a.x <> b.x
+//	→ a SEMI JOIN (SELECT DISTINCT x FROM b) ON a.x <> b.x
 const Preaggregate Rule = "preaggregate"
 
 // combiners maps each aggregate function that can be computed in two stages to the function of the second stage.
@@ -111,6 +116,25 @@ func (o *Optimizer) paysOff(p *preaggregation, a *logical.Aggregate) bool {
 		rowsPerGroup = 2
 	}
 	return rows >= minRows && rows <= maxExtraRows*o.Rows(a.In) && rows >= rowsPerGroup*o.groups(p.in, p.keys)
+}
+
+// distinctCandidates returns the right side of an optimized semi or anti join. If the join tests a condition on pairs of
+// rows, and the columns that it reads repeat often, the result has each combination of their values only once.
+func (o *Optimizer) distinctCandidates(j *logical.Join) logical.Relation {
+	const minRows, rowsPerGroup = 10_000, 100
+	right := logical.SetOf(logical.Outputs(j.Right))
+	testsPairs := slices.ContainsFunc(j.Conditions, func(c *logical.Expr) bool {
+		_, _, isKey := logical.SidesOf(c, right)
+		return !isKey
+	})
+	keys := logical.SetOf(right.Among(logical.ColumnsOf(j.Conditions...))).List
+	if !o.applies(Preaggregate) || !testsPairs || !canPreaggregateBy(keys) || !logical.HasKnownSize(j.Right) || logical.Iterates(j.Right) {
+		return j.Right
+	}
+	if rows := o.Rows(j.Right); rows < minRows || rows < rowsPerGroup*o.groups(j.Right, keys) {
+		return j.Right
+	}
+	return &logical.Aggregate{In: j.Right, Keys: keys, At: j.At}
 }
 
 func countTexts(columns []*logical.Column) (n int) {

@@ -32,6 +32,15 @@ SELECT count(*), sum(e.id * v.id) FROM events e JOIN versions v ON e.kind = v.ki
 SELECT count(*), sum(e.id * v.id) FROM events e JOIN versions v ON v.since BETWEEN e.at - INTERVAL '1 second' AND e.at + INTERVAL '2 seconds'
 SELECT count(*), count(a.id), sum(a.id * b.id) FROM versions a FULL JOIN versions b ON a.label < b.label AND a.price > b.id
 SELECT count(*) FROM versions a WHERE NOT EXISTS (SELECT 1 FROM versions b WHERE b.id / 7 > a.price AND b.until < a.since)
+-- Semi and anti joins that need only one candidate, or only the distinct ones.
+SELECT id FROM versions a WHERE NOT EXISTS (SELECT 1 FROM versions b WHERE b.kind = a.kind AND b.since > a.since)
+SELECT id FROM versions a WHERE EXISTS (SELECT 1 FROM versions b WHERE b.kind = a.kind AND b.until <= a.since - INTERVAL '4 minutes')
+SELECT id FROM versions a WHERE NOT EXISTS (SELECT 1 FROM versions b WHERE b.label < a.label)
+SELECT id FROM versions a WHERE EXISTS (SELECT 1 FROM versions b WHERE b.kind = a.kind AND (b.until IS NULL OR a.since < b.until))
+SELECT id FROM versions a WHERE NOT EXISTS (SELECT 1 FROM versions b WHERE b.id * -0.5::double > (a.id - 3) * 0.5::double)
+SELECT id FROM versions a WHERE NOT EXISTS (SELECT 1 FROM versions b WHERE b.price > a.price AND b.kind + a.kind = 3)
+SELECT count(*) FROM events a WHERE NOT EXISTS (SELECT 1 FROM events b WHERE b.kind = a.kind AND b.version <> a.version)
+SELECT count(*) FROM events a WHERE EXISTS (SELECT 1 FROM events b WHERE b.version IS DISTINCT FROM a.version AND b.version IS NULL)
 -- Plans that need large tables.
 SELECT v.id, (SELECT count(*) FROM events e WHERE e.version = v.id), (SELECT max(e.id) FROM events e WHERE e.version = v.id + 1) FROM versions v WHERE v.id < 9
 SELECT count(*) FROM events e, versions v WHERE e.version = v.id AND v.id % 50 = 1 AND e.id < (SELECT avg(id) FROM events WHERE version = v.id)
