@@ -125,8 +125,17 @@ func newCoresRun(ctx context.Context, b *measure.Bench, q coresQuery) (_ *coresR
 	if r.tables, err = linkSales(ctx, b, q); err != nil {
 		return nil, err
 	}
-	r.ordinary, err = r.sql(ctx, queryThreads)
-	return r, err
+	// The first run also pays for cold caches, and for memory that a virtual machine has not used yet.
+	for round := range 2 {
+		s, err := r.sql(ctx, queryThreads)
+		if err != nil {
+			return nil, err
+		}
+		if round == 0 || s.CPU < r.ordinary.CPU {
+			r.ordinary = s
+		}
+	}
+	return r, nil
 }
 
 // speedUp compares with the ordinary run, so that extra work for more workers cannot improve the result.
