@@ -27,6 +27,8 @@ type preaggregation struct {
 	keys []*logical.Column // all columns of in that the nodes above it read
 	// optional is true if in is on the right side of a left join, which adds rows that no group stands for.
 	optional bool
+	// joined holds the other sides of the joins between in and the aggregate.
+	joined []logical.Relation
 	// rebuild returns the input of the original aggregate, with groups in place of in.
 	rebuild func(groups logical.Relation) logical.Relation
 }
@@ -80,10 +82,12 @@ func (o *Optimizer) findPreaggregation(a *logical.Aggregate) (best *preaggregati
 			case r.Kind != logical.InnerJoin && r.Kind != logical.LeftJoin || !logical.HasKnownSize(r) && !logical.ReadsChanges(r):
 				return best
 			case hasArgs(r.Left):
+				p.joined = append(p.joined, r.Right)
 				p.in, p.rebuild = r.Left, func(in logical.Relation) logical.Relation {
 					return above(&logical.Join{Kind: r.Kind, Left: in, Right: r.Right, Conditions: r.Conditions, At: r.At})
 				}
 			case hasArgs(r.Right) && !slices.ContainsFunc(args, func(s *logical.Expr) bool { return s.Op != logical.OpColumn }):
+				p.joined = append(p.joined, r.Left)
 				p.in, p.rebuild = r.Right, func(in logical.Relation) logical.Relation {
 					return above(&logical.Join{Kind: r.Kind, Left: r.Left, Right: in, Conditions: r.Conditions, At: r.At})
 				}
@@ -115,7 +119,20 @@ func (o *Optimizer) paysOff(p *preaggregation, a *logical.Aggregate) bool {
 	if countTexts(a.Keys) > countTexts(p.keys)+1 { // Hashing several texts for each row costs more than a second aggregate.
 		rowsPerGroup = 2
 	}
-	return rows >= minRows && rows <= maxExtraRows*o.Rows(a.In) && rows >= rowsPerGroup*o.groups(p.in, p.keys)
+	if rows < minRows || rows > maxExtraRows*o.Rows(a.In) {
+		return false
+	}
+	groups := o.groups(p.in, p.keys)
+	return rows >= rowsPerGroup*groups && o.isAffordable(groups, p, a)
+}
+
+// isAffordable reports whether p's groups are few, or not many more than the rows that a's joins or a itself handle.
+// Combinations of foreign keys can far outnumber the dimensions. Each row would then miss the cache, and the groups
+// might spill, to save lookups in small tables.
+func (o *Optimizer) isAffordable(groups float64, p *preaggregation, a *logical.Aggregate) bool {
+	const fewGroups, slack = 1 << 20, 2
+	return groups <= fewGroups || groups <= slack*o.groups(a.In, a.Keys) ||
+		slices.ContainsFunc(p.joined, func(r logical.Relation) bool { return groups <= slack*o.Rows(r) })
 }
 
 // distinctCandidates returns the right side of an optimized semi or anti join. If the join tests a condition on pairs of
