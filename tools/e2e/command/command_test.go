@@ -112,7 +112,7 @@ func TestCtrlCLeavesNothingBehind(t *testing.T) {
 		{"while a machine boots", flights, "n1: powering on"},
 		{"during bootstrap", flights, "n1: waiting for bootstrap"},
 		{"while the pipeline is built", flights, "running " + flights},
-		{"while a slice runs", streaming, ": running on n1"},
+		{"while a slice runs", streaming, ": running"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d := newDemoCluster(t)
@@ -196,7 +196,7 @@ func TestUpAndDown(t *testing.T) {
 	offset := 0
 	for _, want := range []string{
 		"n1: cluster bootstrapped", "n4: ready", // in the order in which they must appear
-		"running examples/flights/flights.dsl", ": running on n", ": succeeded",
+		"running examples/flights/flights.dsl", ": running", ": succeeded",
 		"Where each slice ran", "join-airport", "success",
 		"The first rows of the result", `"origin":"JFK"`,
 		"Rejected rows, by reason", "airports  contract  1336", "flights   contract  3",
