@@ -163,12 +163,13 @@ func TestDividedRunOnTwoReleases(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		first, next []*namespaces.Node // next is nil if the coordinator does not die
+		used        []*namespaces.Node // by the first attempt; a new coordinator gets no workers on old nodes
 	}{
-		{"new", current, nil},
-		{"old", old, nil},
-		{"new then old", current, old},
-		{"old then new", old, current},
-		{"old then old", old, old},
+		{"new", current, nil, current},
+		{"old", old, nil, l.c.Nodes},
+		{"new then old", current, old, current},
+		{"old then new", old, current, l.c.Nodes},
+		{"old then old", old, old, l.c.Nodes},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l.t = t
@@ -177,7 +178,7 @@ func TestDividedRunOnTwoReleases(t *testing.T) {
 			id := strings.TrimSpace(l.mustRun("run", l.bundle, "--herd", "sales", "--task-size", "128Ki"))
 			l.await(ctx, id, "a coordinator", func(r *v1.Run) bool { return stageNamed(r, "read orders") != nil })
 			resume()
-			l.await(ctx, id, "workers of the other release", func(r *v1.Run) bool { return len(r.GetScaling().GetSlices()) == len(l.c.Nodes) })
+			l.await(ctx, id, "its workers", func(r *v1.Run) bool { return len(r.GetScaling().GetSlices()) == len(tt.used) })
 			l.hold(func(object string) bool { return strings.Contains(object, "/lineitem/f39") })
 			run := l.await(ctx, id, "all but one task of lineitem", func(r *v1.Run) bool {
 				s := stageNamed(r, "read lineitem")
