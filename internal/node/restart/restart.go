@@ -6,6 +6,8 @@ package restart
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -105,13 +107,30 @@ func (o *Orders) run(ctx context.Context, order *v1.ReplaceProgram) error {
 	case order.Previous != "":
 		return o.Programs.Revert(ctx, order.Id, order.Previous)
 	}
-	archive, err := o.Fetch(ctx, order.Release)
+	archive, err := o.fetch(ctx, order.Release)
 	if err != nil {
-		if cause := context.Cause(ctx); cause != nil {
-			err = cause
-		}
 		return errs.Wrap("fetch the new release", err)
 	}
 	defer archive.Close()
 	return o.Programs.Replace(ctx, order.Id, archive)
+}
+
+// fetch tries again while the release is unavailable, because a broken connection must not stop a whole rollout.
+func (o *Orders) fetch(ctx context.Context, digest string) (io.ReadCloser, error) {
+	backoff := retry.Jittered(100*time.Millisecond, 10*time.Second)
+	for {
+		archive, err := o.Fetch(ctx, digest)
+		switch {
+		case err == nil:
+			return archive, nil
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		case !errors.Is(err, errs.Unavailable):
+			return nil, err
+		}
+		o.Log.Warn("failed to download the release; retrying", "release", digest, "err", err)
+		if backoff.Wait(ctx) != nil {
+			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+	}
 }
