@@ -139,13 +139,14 @@ func TestDevOnceFails(t *testing.T) {
 		}
 	}
 	d := start(t, nil, "--once", filepath.Join(dir, "fails.dsl"))
-	d.waitFor(readyMessage)
-	w := snapshot(t, d)
 	if err := d.wait(); d.cmd.ProcessState.ExitCode() != 1 {
 		t.Errorf("runink dev exited with %v, want exit status 1", err)
 	}
 	d.waitFor(`\nrunink: run \w+: failed: `)
-	w.mustBeGone(t)
+	// The run is too short for a snapshot of the node's resources.
+	if left, err := filepath.Glob(filepath.Join(d.tmp, "runink-dev-*")); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %q (%v)", left, err)
+	}
 }
 
 // A terminal sends Ctrl-C to every process in the foreground group while slices are running.
