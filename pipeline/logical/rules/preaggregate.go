@@ -126,7 +126,7 @@ func (o *Optimizer) paysOff(p *preaggregation, a *logical.Aggregate) bool {
 	return rows >= rowsPerGroup*groups && o.isAffordable(groups, p, a)
 }
 
-// isAffordable reports whether p's groups are few, or not many more than the rows that a's joins or a itself handle.
+// isAffordable reports whether the early groups are few, or at most about as many as the final groups or a joined table's rows.
 // Combinations of foreign keys can far outnumber the dimensions. Each row would then miss the cache, and the groups
 // might spill, to save lookups in small tables.
 func (o *Optimizer) isAffordable(groups float64, p *preaggregation, a *logical.Aggregate) bool {
