@@ -26,10 +26,18 @@ func (f failure) differsByAtMost(limit float64) bool {
 		distance, _ := x.Sub(x, y).Float64()
 		return math.Abs(distance) <= limit
 	}
-	elements := func(text string) []string { return strings.Split(strings.Trim(text, "[]"), ", ") }
 	return f.verdict == wrongValue && same(f.got, f.want(), func(_ string, x, y *string) bool {
 		return x == y || x != nil && y != nil && slices.EqualFunc(elements(*x), elements(*y), isNear)
 	})
+}
+
+// elements splits a flat list of numbers or intervals, in the notation of either database.
+func elements(text string) []string {
+	parts := strings.Split(strings.Trim(text, "[]{}"), ",")
+	for i, part := range parts {
+		parts[i] = strings.Trim(part, ` "`)
+	}
+	return parts
 }
 
 var quotedFloat = regexp.MustCompile(`'(-?\d[^']*)' AS (DOUBLE|REAL)`)

@@ -114,7 +114,7 @@ func (f failure) roundsToWideDecimal() bool {
 }
 
 func (f failure) isUnspecified() bool {
-	choosesAmongEquals := f.is("min|max|mode|greatest|least|quantile(_disc)?|percentile_disc") && f.got.typ == "INTERVAL" && f.differsByAtMost(0)
+	choosesAmongEquals := f.is("min|max|mode|greatest|least|quantile(_disc)?|percentile_disc") && strings.HasPrefix(f.got.typ, "INTERVAL") && f.differsByAtMost(0)
 	if choosesAmongEquals || f.is("arg_?(min|max).*|(min|max)_by") && f.verdict == wrongValue && f.hasTie() {
 		return true
 	}
