@@ -93,7 +93,6 @@ var forms = slices.Concat(operators(), []form{
 	{signature: "f>f", dsl: "abs({0})", sql: "abs({0})"},
 	{signature: "d>d", dsl: "abs({0})", sql: "abs({0})"},
 	{signature: "nn>i", dsl: "div({0}, {1})", sql: "(({0})::BIGINT // {1})", traits: canReject},
-	{signature: "n>b", dsl: "({0} > 0 or fail('not positive'))", sql: "nullif({0} > 0, false)", traits: canReject},
 	{signature: "i>i", dsl: "sign({0})", sql: "sign({0})::BIGINT"},
 	{signature: "d>i", dsl: "sign({0})", sql: "sign({0})::BIGINT"},
 	{signature: "f>f", dsl: "sign({0})", sql: "unless_nan({0}, sign({0})::DOUBLE)"},

@@ -193,6 +193,10 @@ func rejectsIf(condition, rejects string) string {
 func (s scope) logic(d partRand, depth int) term {
 	a, b := s.term(d, boolean, depth), s.term(d, boolean, depth)
 	op := pick(d, [3]string{"and", "AND", "FALSE"}, [3]string{"or", "OR", "TRUE"}, [3]string{"&&", "AND", "FALSE"}, [3]string{"||", "OR", "TRUE"})
+	if d.oneIn(20) {
+		b = constant(boolean, "fail('invalid')", "NULL::BOOLEAN")
+		b.rejects = "true"
+	}
 	x := combine(boolean, "({0} "+op[0]+" {1})", "({0} "+op[1]+" {1})", a, b)
 	x.rejects = anyOf(s.requiredOperand(a), rejectsIf(a.value+" IS NOT "+op[2], s.requiredOperand(b)))
 	return x
