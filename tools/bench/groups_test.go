@@ -101,7 +101,6 @@ func peersByGroup() map[string][]string {
 		"endpoint":   {"postgres"},
 		"nodes":      {"one node"},
 		"gpus":       {"one GPU"},
-		"spread":     {"one node"},
 		"scale":      scale,
 		"launch":     {"fork+exec", "bwrap", "runc", "crun"},
 		"barn":       {"etcd"},

@@ -67,7 +67,7 @@ func groups() []group {
 		{"python", "Parquet through a Python step, compared with a pyarrow script", "none: plain processes", engine.Python},
 		{"streams", "streaming pipelines: Nexmark compared with Flink, latency, recovery", "none: plain processes on loopback", streams.Run},
 		{"changes", "a sum over a join of changing PostgreSQL tables, with small and large state", "none: plain processes on loopback", streams.Changes},
-		{"spread", "Q3 and Q18 on three nodes and on one; recovery of a stream after its slice is killed", "none: nodes are processes on this machine", multinode.Spread},
+		{"spread", "recovery of a stream on three nodes after its slice is killed", "none: nodes are processes on this machine", multinode.Spread},
 		{"scale", "TPC-H without @parallel on one, three and six nodes; Spark; skew; a lost node; 1,000 simulated workers", "none: nodes are processes on this machine", multinode.Scale},
 		{"gpus", "a sleeping step on six stand-in GPUs, compared with one", "none: nodes are processes on this machine", multinode.GPUs},
 		{"fleet", "control plane with 1,000 to 10,000 workers: idle, during an election, after a power cut", "none: nodes are processes on this machine", controlplane.Fleet},

@@ -17,9 +17,9 @@ var (
 	joinStep              = regexp.MustCompile(`(?m)^@step\("join"`)
 )
 
-// Parallelize adds @parallel(3) to every source, join, aggregate and sort in a pipeline. joinOptions is appended to
+// parallelize adds @parallel(3) to every source, join, aggregate and sort in a pipeline. joinOptions is appended to
 // the annotation's arguments for joins.
-func Parallelize(dsl, joinOptions string) string {
+func parallelize(dsl, joinOptions string) string {
 	return joinStep.ReplaceAllString(sourceAggregateOrSort.ReplaceAllString(dsl, "@parallel(3) $0"), "@parallel(3"+joinOptions+") $0")
 }
 
@@ -38,7 +38,7 @@ func Shuffle(ctx context.Context, b *measure.Bench) error {
 		if err != nil {
 			return err
 		}
-		cpu, err := comparePipelines(ctx, b, title, string(dsl), Parallelize(string(dsl), ""), Parallelize(string(dsl), ", broadcast=true"))
+		cpu, err := comparePipelines(ctx, b, title, string(dsl), parallelize(string(dsl), ""), parallelize(string(dsl), ", broadcast=true"))
 		if err != nil {
 			return fmt.Errorf("%s: %w", title, err)
 		}

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/tools/bench/engine"
 	"github.com/runink/runink/tools/bench/measure"
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/testcluster/namespaces"
@@ -31,15 +30,10 @@ type spreadBench struct {
 	results *json.Encoder
 }
 
-// Spread takes measurements from the shuffle and streams groups on a three-node cluster instead of in a single
-// process.
+// Spread measures the recovery of a stream on a three-node cluster.
 func Spread(ctx context.Context, b *measure.Bench) error {
 	s := spreadBench{Dir: filepath.Join(b.Dir, "spread"), Root: b.Root, Rounds: b.NumRounds(5, 1), Keys: measure.Pick(b, 1_000_000, 10_000)}
-	data, err := engine.TPCHData(ctx, b, measure.Pick(b, b.Scale, 0.02))
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(os.Mkdir(s.Dir, 0o755), os.CopyFS(filepath.Join(s.Dir, "data"), os.DirFS(data))); err != nil {
+	if err := os.Mkdir(s.Dir, 0o755); err != nil {
 		return err
 	}
 	return b.RunInNamespaces(ctx, SpreadCommand, s, "TMPDIR="+s.Dir)
@@ -65,17 +59,17 @@ func SpreadInNamespaces(ctx context.Context, arg string, out io.Writer) error {
 		if err := errors.Join(err, s.c.Ready(ctx)); err != nil {
 			return fmt.Errorf("%w\n%s", err, s.c.Logs())
 		}
-		return errors.Join(s.measureQuery(ctx, "q03"), s.measureQuery(ctx, "q18"), s.measureRecovery(ctx, o))
+		return s.measureRecovery(ctx, o)
 	})
 }
 
 // submit submits a pipeline and returns the run ID.
-func (s *spreadBench) submit(ctx context.Context, name, dsl string, flags ...string) (string, error) {
+func (s *spreadBench) submit(ctx context.Context, name, dsl string) (string, error) {
 	file := filepath.Join(s.Dir, name+".dsl")
 	if err := os.WriteFile(file, []byte(dsl), 0o600); err != nil {
 		return "", err
 	}
-	if _, err := s.c.CLI.Run(ctx, append([]string{"run", file, "--herd", measure.Herd, "--id-file", file + ".id"}, flags...)...); err != nil {
+	if _, err := s.c.CLI.Run(ctx, "run", file, "--herd", measure.Herd, "--id-file", file+".id"); err != nil {
 		return "", err
 	}
 	id, err := os.ReadFile(file + ".id")
@@ -98,59 +92,4 @@ func nodesCPU() (measure.CPUTime, error) {
 	own, commands, statErr := measure.ParseCPUTicks(stat)
 	c.Total -= (own + commands) / measure.TicksPerSecond
 	return c, errors.Join(err, readErr, statErr)
-}
-
-// runQuery runs a query and returns its CPU time, its output and the number of nodes that it ran on.
-func (s *spreadBench) runQuery(ctx context.Context, title, dsl string) (cpu measure.CPUTime, result string, nodes int, err error) {
-	before, err1 := nodesCPU()
-	id, err2 := s.submit(ctx, title, dsl, "--wait")
-	after, err3 := nodesCPU()
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return cpu, "", 0, err
-	}
-	run, err1 := s.getRun(ctx, id)
-	used := map[string]bool{}
-	for _, r := range run.GetRegions() {
-		for _, slice := range r.Slices {
-			used[slice.Node] = true
-		}
-	}
-	result, err2 = s.c.CLI.Run(ctx, "artifact", "get", id+"/result")
-	return after.Minus(before), result, len(used), errors.Join(err1, err2)
-}
-
-func (s *spreadBench) measureQuery(ctx context.Context, title string) error {
-	text, err := os.ReadFile(filepath.Join(s.Root, "tools", "bench", "queries", "tpch", title+".dsl"))
-	if err != nil {
-		return err
-	}
-	serialDSL := "@requires(cpu=0.2, memory=1Gi)\nScenario: Query\n" + string(text)
-	var totalCPU, sliceCPU [3][]float64
-	var want string
-	for round := range s.Rounds + 1 { // The first round is not counted, because it copies the files to the nodes.
-		for i, dsl := range []string{serialDSL, engine.Parallelize(serialDSL, ""), engine.Parallelize(serialDSL, ", broadcast=true")} {
-			cpu, got, nodes, err := s.runQuery(ctx, title, dsl)
-			if err != nil {
-				return err
-			}
-			if want == "" {
-				want = got
-			}
-			if got != want || nodes != 1+2*min(i, 1) {
-				return fmt.Errorf("this pipeline ran on an unexpected number of nodes (%d), or its output differs from that of the first one:\n%s", nodes, dsl)
-			}
-			fmt.Fprintf(os.Stderr, "   %s on %d nodes: %.2f CPU seconds, %.2f of them in slices\n", title, nodes, cpu.Total, cpu.ByRole["slices"])
-			if round > 0 {
-				totalCPU[i], sliceCPU[i] = append(totalCPU[i], cpu.Total), append(sliceCPU[i], cpu.ByRole["slices"])
-			}
-		}
-	}
-	report := func(name, note string, cpu [3][]float64) (err error) {
-		for i, joins := range []string{"/keys", "/broadcast"} {
-			r := measure.Result{Name: "spread/" + title + joins + name, Value: measure.Median(cpu[i+1]), Unit: "s", Note: note}
-			err = errors.Join(err, s.results.Encode(r.WithPeer("one node", measure.Median(cpu[0]), measure.LowerIsBetter)))
-		}
-		return err
-	}
-	return errors.Join(report("/slices", "CPU time of the slices", sliceCPU), report("/cluster", "CPU time of slices, agents, servers and tunnels", totalCPU))
 }
