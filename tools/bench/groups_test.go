@@ -148,9 +148,9 @@ func checkResults(t *testing.T, file, wantGroup string) {
 			peers[peer] = true
 			numbers = append(numbers, "peer_value", "ratio")
 		}
+		countsRepeatedWork := name == "scale/loss" || name == "scale/etl/repeated-stages" // At best, there is none.
 		for _, key := range numbers {
-			// In a short run, the lost node may not have finished any work that is still needed.
-			if v, ok := r[key].(float64); !ok || v < 0 || v == 0 && name != "scale/loss" {
+			if v, ok := r[key].(float64); !ok || v < 0 || v == 0 && !countsRepeatedWork {
 				t.Errorf("result %s: %s = %v, want a positive number", name, key, r[key])
 			}
 		}
