@@ -44,7 +44,7 @@ var ruleProbes = map[rules.Rule]*probe{
 	},
 	rules.UnorderGroups: {
 		name: "join groups", applies: isComparable,
-		sql: "SELECT a.id * 100 + g.n AS id, g.v FROM t a JOIN (SELECT v, count(*) AS n FROM t GROUP BY v) g ON a.v = g.v",
+		sql: "SELECT a.id * 1000000 + g.n AS id, g.v FROM t a JOIN (SELECT v, count(*) AS n FROM t GROUP BY v) g ON a.v = g.v",
 	},
 	rules.Preaggregate: {
 		name: "sum matches", applies: isComparable,
