@@ -20,13 +20,14 @@ const (
 	groupAccess   = "access"
 )
 
-// rootCmdFor returns a root command that can run args. Building all commands takes longer than a small query does, so
-// `runink sql` gets only its own.
+// rootCmdFor returns a root command that can run args. Building all commands takes longer than a small query or
+// pipeline does, so `runink sql` and `runink run` get only their own.
 func rootCmdFor(args []string) *cobra.Command {
-	if len(args) == 0 || args[0] != "sql" {
+	shortLived := map[string]func() *cobra.Command{"sql": newSQLCmd, "run": newRunCmd}
+	if len(args) == 0 || shortLived[args[0]] == nil {
 		return newRootCmd()
 	}
-	return sqlcmd.Root(newSQLCmd())
+	return sqlcmd.Root(shortLived[args[0]]())
 }
 
 func newRootCmd() *cobra.Command {

@@ -38,7 +38,7 @@ type sqlFlags struct {
 	dsl, isWorker                          bool
 }
 
-// Root returns a root command for a process that runs only c, the result of New. It postpones garbage collection,
+// Root returns a root command for a process that runs only c, such as the result of New. It postpones garbage collection,
 // which a small query does not need.
 func Root(c *cobra.Command) *cobra.Command {
 	heap.Postpone()
