@@ -114,7 +114,7 @@ func (r *runink) inputFile(query string) (string, error) {
 	file := fmt.Sprintf("input%d.parquet", len(r.inputs))
 	// DuckDB's dictionaries take 0 and -0 for one value, and are large for the default size of a row group.
 	if _, err := r.files.session.Query("COPY (" + query + ") TO " + duckdb.Quote(file) + " (ROW_GROUP_SIZE 2048, DICTIONARY_SIZE_LIMIT 0)"); err != nil {
-		return "", fmt.Errorf("write the input: %w", err)
+		return "", fmt.Errorf("write the input %s: %w", query, err)
 	}
 	r.inputs[query] = file
 	return file, nil

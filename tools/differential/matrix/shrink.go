@@ -52,17 +52,19 @@ func (r *runner) shrink(ctx context.Context, o outcome) (outcome, error) {
 		return o, nil
 	}
 	var flat input
+	resultDomain := *o.call.outer.args[0].domain
 	for _, row := range o.in {
 		results, err := r.meaning.answers(ctx, inner, []input{{row[:len(inner.args)]}})
 		if err != nil || len(results[0].values) != 1 {
 			return o, err
 		}
+		resultDomain.DuckDB = results[0].typ // It decides whether the values can pass through Parquet.
 		value := literalOf(results[0].column, o.call.outer.args[0].domain)
 		flat = append(flat, slices.Concat([]values.Value{value}, row[len(inner.args):]))
 	}
 	outer := *o.call.outer
 	outer.args = slices.Clone(outer.args)
-	outer.args[0].isColumn = inner.readsTable()
+	outer.args[0] = argument{&resultDomain, inner.readsTable()}
 	comparisons, err := r.compare(ctx, &outer, []input{flat})
 	if err != nil {
 		return o, err
