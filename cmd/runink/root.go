@@ -20,14 +20,14 @@ const (
 	groupAccess   = "access"
 )
 
-// rootCmdFor returns a root command that can run args. Building all commands takes longer than a small query or
-// pipeline does, so `runink sql` and `runink run` get only their own.
+// rootCmdFor returns a root command that can run args. Building all commands is a large part of the cost of a
+// small query or pipeline, so `runink sql` and `runink run` get only their own.
 func rootCmdFor(args []string) *cobra.Command {
-	shortLived := map[string]func() *cobra.Command{"sql": newSQLCmd, "run": newRunCmd}
-	if len(args) == 0 || shortLived[args[0]] == nil {
+	standalone := map[string]func() *cobra.Command{"sql": newSQLCmd, "run": newRunCmd}
+	if len(args) == 0 || standalone[args[0]] == nil {
 		return newRootCmd()
 	}
-	return sqlcmd.Root(shortLived[args[0]]())
+	return sqlcmd.Root(standalone[args[0]]())
 }
 
 func newRootCmd() *cobra.Command {

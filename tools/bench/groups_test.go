@@ -148,9 +148,10 @@ func checkResults(t *testing.T, file, wantGroup string) {
 			peers[peer] = true
 			numbers = append(numbers, "peer_value", "ratio")
 		}
-		countsRepeatedWork := name == "scale/loss" || name == "scale/etl/repeated-stages" // At best, there is none.
+		// These results count the work that a failure repeats, which can be none.
+		mayBeZero := name == "scale/loss" || name == "scale/etl/repeated-stages"
 		for _, key := range numbers {
-			if v, ok := r[key].(float64); !ok || v < 0 || v == 0 && !countsRepeatedWork {
+			if v, ok := r[key].(float64); !ok || v < 0 || v == 0 && !mayBeZero {
 				t.Errorf("result %s: %s = %v, want a positive number", name, key, r[key])
 			}
 		}

@@ -476,3 +476,12 @@ func (s *scaleBench) cutWorker(ctx context.Context, id string) (victim *namespac
 	}
 	return victim, victim.PowerOff()
 }
+
+// nodesCPU returns the total CPU time of the nodes' processes.
+func nodesCPU() (measure.CPUTime, error) {
+	c, err := measure.TreeCPU("/proc", os.Getpid())
+	stat, readErr := os.ReadFile("/proc/self/stat")
+	own, commands, statErr := measure.ParseCPUTicks(stat)
+	c.Total -= (own + commands) / measure.TicksPerSecond
+	return c, errors.Join(err, readErr, statErr)
+}

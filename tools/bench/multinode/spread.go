@@ -84,12 +84,3 @@ func (s *spreadBench) getRun(ctx context.Context, id string) (*v1.Run, error) {
 	}
 	return run, protojson.Unmarshal([]byte(out), run)
 }
-
-// nodesCPU returns the total CPU time of the nodes' processes.
-func nodesCPU() (measure.CPUTime, error) {
-	c, err := measure.TreeCPU("/proc", os.Getpid())
-	stat, readErr := os.ReadFile("/proc/self/stat")
-	own, commands, statErr := measure.ParseCPUTicks(stat)
-	c.Total -= (own + commands) / measure.TicksPerSecond
-	return c, errors.Join(err, readErr, statErr)
-}

@@ -92,7 +92,7 @@ func (f failure) isOracleFault() bool {
 		f.is("(list|array)_(unique|distinct)|mode") && matches(`(?i)nan.*nan|nan.*\(\(|\(\(.*nan`, f.query) && f.verdict == wrongValue || // Its NaNs differ here.
 		strings.Contains(f.query, "< ANY") && strings.Contains(f.query, "[][]") && f.verdict == wrongValue || // It contradicts its own <.
 		matches(`parse_filename\(.*, x\d\)`, f.query) && f.verdict == wrongValue || // It takes the option of all rows from the first.
-		f.other.status != answered && matches(`ORDER BY.*months? -\d+ day`, f.query) && (f.differsOnlyIn(sortTokens) || f.is("op_order") && f.verdict == wrongValue) ||
+		f.other.status != answered && matches(`ORDER BY.*months? -\d+ day`, f.query) && (f.differsOnlyIn(sortTokens) || f.swapsRanks()) ||
 		f.is("arg_?(min|max).*|(min|max)_by") && matches(`months? -\d+ day`, f.query) && f.verdict == wrongValue || // It sorts 1 month -11 days after 20 days.
 		f.is("op_multiply|to_(milli)?seconds|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{7}\.\d|\d{16}`, f.query) && f.differsByAtMost(0.1) || // Its factor is a float.
 		f.is("(list|array)_resize") && strings.Contains(f.query, "': NULL") && f.verdict == wrongValue || // It reads uninitialized memory for a null member.
@@ -111,6 +111,11 @@ func (f failure) isOracleFault() bool {
 // roundsToWideDecimal reports whether DuckDB has found a fraction among integers of 38 digits, by rounding it to their type.
 func (f failure) roundsToWideDecimal() bool {
 	return f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains") && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`[' ]-?\d+\.\d`, f.query)
+}
+
+// swapsRanks reports whether an ordering has the expected values, but in other rows.
+func (f failure) swapsRanks() bool {
+	return f.is("op_order") && f.verdict == wrongValue && sortTokens(f.got.String()) == sortTokens(f.want().String())
 }
 
 func (f failure) isUnspecified() bool {

@@ -58,7 +58,7 @@ func (r *runner) shrink(ctx context.Context, o outcome) (outcome, error) {
 		if err != nil || len(results[0].values) != 1 {
 			return o, err
 		}
-		resultDomain.DuckDB = results[0].typ // It decides whether the values can pass through Parquet.
+		resultDomain.DuckDB = results[0].typ // Some types must pass through Parquet as text.
 		value := literalOf(results[0].column, o.call.outer.args[0].domain)
 		flat = append(flat, slices.Concat([]values.Value{value}, row[len(inner.args):]))
 	}
