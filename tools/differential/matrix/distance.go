@@ -79,6 +79,19 @@ func lastDigit(name string) float64 {
 	return math.Pow10(-int(t.Scale))
 }
 
+var intervalText = regexp.MustCompile(`([-+]?\d+ (year|month|mon|day)s? ?|[-+]?\d+:\d\d:[\d.]+)+`)
+
+// intervalLengths replaces each interval in a value with its length, so that equal intervals have one text at any depth.
+func intervalLengths(text string) string {
+	lengths := intervalText.ReplaceAllStringFunc(text, func(interval string) string {
+		if length := magnitude(interval); length != nil {
+			return length.String()
+		}
+		return interval
+	})
+	return strings.Join(tokens(lengths), " ")
+}
+
 var intervalValue = regexp.MustCompile(`'([^']+)' AS INTERVAL`)
 
 // hasTie reports whether the query has two intervals that are equal, but written differently.

@@ -91,9 +91,6 @@ func (f failure) isOracleFault() bool {
 		f.is("array_value") && f.differsOnlyIn(strings.NewReplacer("'", "", `\`, "").Replace) || // It prints arrays without quotes.
 		f.is("(list|array)_(unique|distinct)|mode") && matches(`(?i)nan.*nan|nan.*\(\(|\(\(.*nan`, f.query) && f.verdict == wrongValue || // Its NaNs differ here.
 		strings.Contains(f.query, "< ANY") && strings.Contains(f.query, "[][]") && f.verdict == wrongValue || // It contradicts its own <.
-		matches(`parse_filename\(.*, x\d\)`, f.query) && f.verdict == wrongValue || // It takes the option of all rows from the first.
-		f.other.status != answered && matches(`ORDER BY.*months? -\d+ day`, f.query) && (f.differsOnlyIn(sortTokens) || f.swapsRanks()) ||
-		f.is("arg_?(min|max).*|(min|max)_by") && matches(`months? -\d+ day`, f.query) && f.verdict == wrongValue || // It sorts 1 month -11 days after 20 days.
 		f.is("op_multiply|to_(milli)?seconds|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{7}\.\d|\d{16}`, f.query) && f.differsByAtMost(0.1) || // Its factor is a float.
 		f.is("(list|array)_resize") && strings.Contains(f.query, "': NULL") && f.verdict == wrongValue || // It reads uninitialized memory for a null member.
 		f.roundsToWideDecimal() ||
@@ -113,13 +110,8 @@ func (f failure) roundsToWideDecimal() bool {
 	return f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains") && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`[' ]-?\d+\.\d`, f.query)
 }
 
-// swapsRanks reports whether an ordering has the expected values, but in other rows.
-func (f failure) swapsRanks() bool {
-	return f.is("op_order") && f.verdict == wrongValue && sortTokens(f.got.String()) == sortTokens(f.want().String())
-}
-
 func (f failure) isUnspecified() bool {
-	choosesAmongEquals := f.is("min|max|mode|greatest|least|quantile(_disc)?|percentile_disc") && strings.HasPrefix(f.got.typ, "INTERVAL") && f.differsByAtMost(0)
+	choosesAmongEquals := f.is("min|max|mode|greatest|least|quantile(_disc)?|percentile_disc") && strings.Contains(f.got.typ, "INTERVAL") && f.differsOnlyIn(intervalLengths)
 	if choosesAmongEquals || f.is("arg_?(min|max).*|(min|max)_by") && f.verdict == wrongValue && f.hasTie() {
 		return true
 	}
@@ -286,7 +278,7 @@ func (f failure) isStrict() bool {
 	// DuckDB ignores the text after a date. PostgreSQL reads three digits as seconds, although they may be milliseconds.
 	hasMalformedClock := f.failsWith(`:\d\d:\d{3}`) || f.other.status != answered && f.failsWith(`:\d\d:\d\d.+" to a date`)
 	// PostgreSQL skips punctuation in an interval and reads hexadecimal floats. DuckDB does not convert an unused text.
-	isUnusedText := f.is("op_case") && f.failsWith(`"([$/]|0x).*" is not a valid`)
+	isUnusedText := f.is("op_case|op_any") && f.failsWith(`"([$/]|0x).*" is not a valid`)
 	return isAmbiguous || hasMalformedClock || isUnusedText || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
 		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`(?i)'(epoch|-?infinity| .*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
 		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with")

@@ -25,7 +25,7 @@ func (f failure) isOracleFaultOnTimes() bool {
 		return has("Europe/Oslo") && matches(`'(0001|1582)-\d\d-\d\d' AS DATE`, f.query) && f.verdict == wrongValue
 	case f.is("cast_time"): // Its TRY_CAST fails.
 		return has("TRY_CAST") && f.got.isNull() && strings.Contains(f.meaning.message, "TIME of infinite")
-	case f.roundsShareOfMonth():
+	case f.roundsShareOfMonth(), f.misordersIntervals():
 		return true
 	case f.is("op_multiply"): // It refuses the factor, and PostgreSQL rounds it to a float.
 		return has("'9007199254740993'") && f.got.typ == "INTERVAL" && f.meaning.status == rejected && f.verdict == wrongValue
@@ -38,4 +38,20 @@ func (f failure) isOracleFaultOnTimes() bool {
 // roundsShareOfMonth reports whether the databases have rounded the days in a fraction of a month to six places.
 func (f failure) roundsShareOfMonth() bool {
 	return f.is("op_multiply|op_divide") && f.got.typ == "INTERVAL" && f.differsByAtMost(0.05) && matches("month|year", f.query)
+}
+
+// misordersIntervals reports whether DuckDB may have ordered intervals by their fields, in a call that PostgreSQL cannot check.
+// DuckDB then contradicts its own <, and sorts 1 month -11 days after 20 days. Within a nested value, it also sorts 48 hours
+// before 1 day.
+func (f failure) misordersIntervals() bool {
+	if f.verdict != wrongValue || f.other.status == answered {
+		return false
+	}
+	hasMixedSigns := matches(`months? -\d+ day`, f.query)
+	if strings.Contains(f.query, "ORDER BY") && hasMixedSigns && sortTokens(f.got.String()) == sortTokens(f.want().String()) {
+		return true
+	}
+	isNested := matches(`INTERVAL[^)]*\[\]|(STRUCT|MAP)\(.*INTERVAL`, f.got.typ)
+	return f.is("arg_?(min|max).*|(min|max)_by") && hasMixedSigns ||
+		f.is("min|max|least|greatest") && isNested && (hasMixedSigns || matches(`(36|48)( hours|:00:00)`, f.query))
 }

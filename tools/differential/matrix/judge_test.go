@@ -42,3 +42,21 @@ func TestBasicOperatorsAreRequiredForEveryType(t *testing.T) {
 		t.Errorf("got %q, want %q", got, wrongRefusal)
 	}
 }
+
+func TestIntervalLengths(t *testing.T) {
+	for _, test := range []struct {
+		a, b    string
+		isEqual bool
+	}{
+		{"2 days", "48:00:00", true},
+		{"{'a': 1, 'b': 1 month -1 day}", "{'a': 1, 'b': '28 days 24:00:00'}", true},
+		{"[1 year, NULL]", `{"12 mons",NULL}`, true},
+		{"{'a': 1, 'b': 2 days}", "{'a': 2, 'b': '48:00:00'}", false},
+		{"[1 day, 2 days]", "[2 days, 1 day]", false},
+		{"2 days", "48:00:00.000001", false},
+	} {
+		if got := intervalLengths(test.a) == intervalLengths(test.b); got != test.isEqual {
+			t.Errorf("%s and %s: got equal = %v", test.a, test.b, got)
+		}
+	}
+}

@@ -14,9 +14,33 @@ import (
 // examine puts further questions to the databases if a case has failed.
 func (r *runner) examine(ctx context.Context, o outcome) (outcome, error) {
 	o, err := r.shrink(ctx, o)
-	if err != nil || o.verdict != wrongRefusal && o.verdict != wrongRejection {
+	if err != nil {
 		return o, err
 	}
+	switch o.verdict {
+	case wrongValue:
+		return r.askAlone(ctx, o)
+	case wrongRefusal, wrongRejection:
+		return r.askWithoutNulls(ctx, o)
+	}
+	return o, nil
+}
+
+// askAlone finds out whether DuckDB's answer has depended on the other cases of its query. Some of its functions take an
+// option for all rows from the first. Runink's answer remains the one that it gave among those cases.
+func (r *runner) askAlone(ctx context.Context, o outcome) (outcome, error) {
+	alone, err := r.meaning.answers(ctx, o.call, []input{o.in})
+	if err != nil {
+		return o, err
+	}
+	if newOutcome(o.call, o.in, comparison{got: o.got, meaning: alone[0], other: o.other}).verdict.isFailure() {
+		return o, nil
+	}
+	return o.exceptedBy(exceptions.OracleFault), nil
+}
+
+// askWithoutNulls finds out whether the databases answer a call only because its nulls let them skip their checks.
+func (r *runner) askWithoutNulls(ctx context.Context, o outcome) (outcome, error) {
 	comparisons, err := r.compare(ctx, o.call, []input{withoutNulls(o.call, o.in)})
 	if err != nil {
 		return o, err
