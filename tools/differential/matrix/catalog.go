@@ -103,6 +103,9 @@ func postgresCall(name, rest string) string {
 		return "avg" + rest
 	case "group_concat", "listagg":
 		return "string_agg" + rest
+	case "like_escape", "ilike_escape", "not_like_escape", "not_ilike_escape":
+		operator := strings.ReplaceAll(strings.TrimSuffix(name, "_escape"), "_", " ")
+		return "{0} " + operator + " {1} ESCAPE {2}"
 	}
 	return name + rest
 }

@@ -94,6 +94,7 @@ func (f failure) isOracleFault() bool {
 		f.is("op_multiply|to_(milli)?seconds|make_interval") && f.got.typ == "INTERVAL" && matches(`\d{7}\.\d|\d{16}`, f.query) && f.differsByAtMost(0.1) || // Its factor is a float.
 		f.is("(list|array)_resize") && strings.Contains(f.query, "': NULL") && f.verdict == wrongValue || // It reads uninitialized memory for a null member.
 		f.roundsToWideDecimal() ||
+		f.wrapsAround() ||
 		f.is("initcap") && matches(`[^[:ascii:]]`, f.query) && f.differsOnlyIn(strings.ToLower) || // PostgreSQL's C locale has no other letters.
 		f.is("json_valid") && f.verdict == wrongValue && matches(`(?i)'-?(nan|inf|infinity)'`, f.query) || // RFC 8259 has no such numbers.
 		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN|BLOB|INT|DECIMAL|DOUBLE|REAL`, f.query) && strings.Contains(f.query, "VARCHAR") || // It compares texts, unlike its own =.
@@ -110,7 +111,21 @@ func (f failure) roundsToWideDecimal() bool {
 	return f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains") && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`[' ]-?\d+\.\d`, f.query)
 }
 
+// wrapsAround reports whether DuckDB has checked the range of a float before it rounded, so that 127.9 has become -128.
+func (f failure) wrapsAround() bool {
+	source := quotedFloat.FindStringSubmatch(f.query)
+	if !f.is("cast_u?int.*") || source == nil || f.got.status == answered && !f.got.isNull() || len(f.meaning.values) != 1 || f.meaning.isNull() {
+		return false
+	}
+	x, errX := strconv.ParseFloat(source[1], 64)
+	y, errY := strconv.ParseFloat(*f.meaning.values[0], 64)
+	return errX == nil && errY == nil && x > 1 && y <= 0
+}
+
 func (f failure) isUnspecified() bool {
+	if matches(`DISTINCT x.*-nan`, f.query) && f.verdict == wrongValue && strings.Contains(f.meaning.String(), "-nan") { // DuckDB compares their texts.
+		return true
+	}
 	choosesAmongEquals := f.is("min|max|mode|greatest|least|quantile(_disc)?|percentile_disc") && strings.Contains(f.got.typ, "INTERVAL") && f.differsOnlyIn(intervalLengths)
 	if choosesAmongEquals || f.is("arg_?(min|max).*|(min|max)_by") && f.verdict == wrongValue && f.hasTie() {
 		return true
@@ -281,7 +296,7 @@ func (f failure) isStrict() bool {
 	isUnusedText := f.is("op_case|op_any") && f.failsWith(`"([$/]|0x).*" is not a valid`)
 	return isAmbiguous || hasMalformedClock || isUnusedText || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
 		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`(?i)'(epoch|-?infinity| .*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
-		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with")
+		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with|ends with its escape character")
 }
 
 func (f failure) isFloatStatistic() bool {
