@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 )
 
@@ -15,7 +16,21 @@ func usedCalls(calls []logical.Result, need *logical.ColumnSet) []logical.Result
 }
 
 func (l *lowerer) aggregate(r *logical.Aggregate, need *logical.ColumnSet) stream {
-	calls := usedCalls(r.Calls, need)
+	return l.aggregateStep(r, append(usedCalls(r.Calls, need), l.signedKeys(r, need)...))
+}
+
+// signedKeys returns calls that compute the float keys again, because the step stores -0 as 0. A stream has none, since
+// the key of a group must not change when further rows arrive.
+func (l *lowerer) signedKeys(r *logical.Aggregate, need *logical.ColumnSet) (calls []logical.Result) {
+	for _, key := range need.Among(r.Keys) {
+		if key.Type.Kind == types.FloatKind && !l.streaming {
+			calls = append(calls, logical.Result{Column: key, Function: "max", Args: logical.Refs(r.At, key)})
+		}
+	}
+	return calls
+}
+
+func (l *lowerer) aggregateStep(r *logical.Aggregate, calls []logical.Result) stream {
 	if len(calls) == 0 {
 		calls = []logical.Result{count()}
 	}
@@ -45,14 +60,26 @@ func (l *lowerer) keepTopGroups(r *logical.Order, in stream) {
 }
 
 func (l *lowerer) subtotals(r *logical.Subtotals, need *logical.ColumnSet) stream {
-	out := l.aggregate(r.Aggregate, need)
+	var (
+		keys   []*logical.Column
+		values []*logical.Expr
+	)
+	calls := usedCalls(r.Calls, need)
+	for _, c := range l.signedKeys(r.Aggregate, need) { // A key stays null in the levels that omit it.
+		key := c.Args[0]
+		keys = append(keys, c.Column)
+		c.Column = &logical.Column{Hint: c.Column.Hint, Type: c.Column.Type, Nullable: true}
+		calls = append(calls, c)
+		values = append(values, choose(isNull(key), key, logical.ColumnRef(c.Column, r.At)))
+	}
+	out := l.aggregateStep(r.Aggregate, calls)
 	var levels []string
-	for _, keys := range r.Levels {
-		levels = append(levels, strings.Join(out.namesOf(keys), ", "))
+	for _, level := range r.Levels {
+		levels = append(levels, strings.Join(out.namesOf(level), ", "))
 	}
 	step := &l.steps[len(l.steps)-1]
 	step.Args = append(step.Args, list("subtotals", levels))
-	return out
+	return l.derive(out, keys, values)
 }
 
 func (l *lowerer) window(r *logical.Window, need *logical.ColumnSet) stream {

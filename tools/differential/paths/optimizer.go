@@ -44,7 +44,8 @@ var ruleProbes = map[rules.Rule]*probe{
 	},
 	rules.UnorderGroups: {
 		name: "join groups", applies: isComparable,
-		sql: "SELECT a.id * 1000000 + g.n AS id, g.v FROM t a JOIN (SELECT v, count(*) AS n FROM t GROUP BY v) g ON a.v = g.v",
+		// A group of 0 and -0 may have either as its key. The probe "keys" checks the keys of groups.
+		sql: "SELECT a.id * 1000000 + g.n AS id, a.v FROM t a JOIN (SELECT v, count(*) AS n FROM t GROUP BY v) g ON a.v = g.v",
 	},
 	rules.Preaggregate: {
 		name: "sum matches", applies: isComparable,

@@ -32,6 +32,7 @@ var regressions = []string{
 	"collect: float64",
 	"max of two: interval",
 	"less: interval",
+	"keys: float64",
 	"add hours: time",
 	"equal: uuid",
 	"equal from csv: time",
