@@ -71,13 +71,23 @@ func (p Printer) version4(s *Expr) string {
 }
 
 func (p Printer) tree(s *Expr) string {
-	t := VisibleType(s.Type).Concrete()
-	if IsSampled(s.Type) { // Later rows may have other parts.
-		t = types.JSON
-	}
 	w := p.newTreeWriter()
 	result := w.operand(s)
-	return expr.TypedTree + "(" + strings.Join(slices.Concat([]string{Quoted(t.String())}, w.calls, []string{result}), ", ") + ")"
+	return expr.TypedTree + "(" + strings.Join(slices.Concat([]string{Quoted(declaredType(s.Type).String())}, w.calls, []string{result}), ", ") + ")"
+}
+
+// declaredType returns the type that a tree states for a value.
+func declaredType(t types.Type) types.Type {
+	if IsSampled(t) { // Later rows may have other parts.
+		return types.JSON
+	}
+	return VisibleType(t).Concrete()
+}
+
+// DiffersFromComputed reports whether a column of a nested type may have another plan type than a computed value of that
+// type. A file's list with null elements is JSON, for example.
+func (s Settings) DiffersFromComputed(t types.Type) bool {
+	return s.ExactTypes && t.IsNested() && CarrierOf(t).PlanType != expr.FieldOf(declaredType(t)).Type
 }
 
 // treeWriter collects the distinct calls of an expression.

@@ -430,13 +430,30 @@ func (l *lowerer) union(r *logical.Union, need *logical.ColumnSet) stream {
 		for _, c := range columns {
 			sources = append(sources, r.Sources[i][slices.Index(r.Columns, c)])
 		}
-		from = append(from, l.project(r.At, l.lower(in, sources), sources, out.fields).name)
+		from = append(from, l.unionInput(r.At, in, sources, out.fields).name)
 	}
 	if out.name = from[0]; len(from) > 1 {
 		out = l.add(r.At, "union", out)
 		l.steps[len(l.steps)-1].Args = []Arg{list("from", from)}
 	}
 	return out
+}
+
+// unionInput is like project. It gives each column the plan type that it has where another input computes it.
+func (l *lowerer) unionInput(at offset, r logical.Relation, columns []*logical.Column, names []string) stream {
+	var (
+		declared []*logical.Column
+		values   []*logical.Expr
+	)
+	for _, c := range logical.SetOf(columns).List {
+		if l.DiffersFromComputed(c.Type) {
+			value := retyped(logical.ColumnRef(c, at), c.Type)
+			value.NeedsTree = true
+			declared = append(declared, c)
+			values = append(values, value)
+		}
+	}
+	return l.project(at, l.derive(l.lower(r, columns), declared, values), columns, names)
 }
 
 func (l *lowerer) printer(names map[*logical.Column]string) logical.Printer {

@@ -18,7 +18,7 @@ type Recursion struct {
 func (l *lowerer) recursive(r *logical.Recursive) stream {
 	fields := mapAll(r.Columns, func(c *logical.Column) string { return l.newName(c.Hint) })
 	side := func(i int) stream {
-		return l.project(r.At, l.lower(r.Inputs[i], r.Sources[i]), r.Sources[i], fields).holding(r.Columns)
+		return l.unionInput(r.At, r.Inputs[i], r.Sources[i], fields).holding(r.Columns)
 	}
 	first := side(0)
 	start := l.add(r.At, "", first)

@@ -61,7 +61,7 @@ func sweepPaths(c column) []testCase {
 		}
 	}
 	for _, s := range stores[1:] { // the plain paths use the first
-		add(s, nil, direct, probesNamed("copy", "rank", "equal", "part", "count parts", "span"))
+		add(s, nil, direct, probesNamed("copy", "rank", "equal", "part", "count parts", "span", "add computed"))
 		add(nil, s, direct, probesNamed("copy"))
 	}
 	if c.spelled {

@@ -47,13 +47,11 @@ var probes = append([]*probe{
 		duckDB: "SELECT id, v FROM t ORDER BY v IS NULL, [v] DESC, id",
 	},
 	{name: "group", sql: "SELECT min(id) AS id, count(*) AS v FROM t GROUP BY t.v, CASE WHEN t.id > 32 THEN t.id % 2520 END", applies: isComparable, streams: true},
-	{
-		name: "keys", applies: isComparable,
-		sql: "SELECT id * 5 AS id, v FROM t GROUP BY t.id, v UNION ALL SELECT DISTINCT id * 5 + 1, v FROM t " +
-			"UNION ALL (SELECT id * 5 + 2, v FROM t UNION SELECT id * 5 + 2, v FROM t) " +
-			"UNION ALL (SELECT id * 5 + 3, v FROM t INTERSECT SELECT id * 5 + 3, v FROM t) " +
-			"UNION ALL SELECT id * 5 + 4, v FROM t GROUP BY ROLLUP (t.id, v) HAVING grouping(v) = 0",
-	},
+	{name: "keys", sql: "SELECT id, v FROM t GROUP BY id, v", applies: isComparable},
+	{name: "distinct keys", sql: "SELECT DISTINCT id, v FROM t", applies: isComparable},
+	{name: "common keys", sql: "SELECT id, v FROM t INTERSECT SELECT id, v FROM t WHERE id <> 2", applies: isComparable},
+	{name: "subtotal keys", sql: "SELECT id * 2 + grouping(v) AS id, v FROM t GROUP BY t.id, ROLLUP (v)", applies: isComparable},
+	{name: "add computed", sql: "SELECT id, v FROM t UNION ALL SELECT -id, CASE WHEN id > 1 THEN v END FROM t WHERE id > 0", applies: anyType},
 	{
 		name: "join", applies: isComparable, streams: true,
 		sql: "SELECT a.id, count(*) AS v FROM t a JOIN t b ON a.v = b.v AND a.id - a.id % 32 = b.id - b.id % 32 GROUP BY a.id",

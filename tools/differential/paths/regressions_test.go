@@ -33,6 +33,7 @@ var regressions = []string{
 	"max of two: interval",
 	"less: interval",
 	"keys: float64",
+	"add computed from csv: list_int32",
 	"add hours: time",
 	"equal: uuid",
 	"equal from csv: time",
