@@ -133,3 +133,12 @@ func TestInferredContractKeepsStrings(t *testing.T) {
 		t.Errorf("out.jsonl = %q, %v; want %q", got, err, want)
 	}
 }
+
+func TestInferredContractReportsBytesThatLookLikeText(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "keys.parquet")
+	mustCLI(t, "", "sql", "--language", "0.5", "--out", file, `SELECT 'abc'::BLOB AS word, ['abc'::BLOB] AS words, unhex('ff') AS hash, 'abc' AS name`)
+	const want = `The bytes in "word", "words" are read as text`
+	if contract := mustCLI(t, "", "contract", "infer", file); !strings.Contains(contract, want) {
+		t.Errorf("inferred contract:\n%s\nwant a remark with %s", contract, want)
+	}
+}

@@ -134,7 +134,22 @@ func contractRemarks(t *infer.Table) (remarks []string) {
 		remarks = append(remarks, fmt.Sprintf("Rows that use %s for a missing number are rejected, because null= would also turn the same text "+
 			"into null in other columns. A @source without @contract reads both correctly.", strings.Join(omittedNulls, ", ")))
 	}
+	if names := bytesReadAsText(t.Fields); len(names) > 0 {
+		remarks = append(remarks, fmt.Sprintf("The bytes in %s are read as text, because their first values are valid UTF-8. "+
+			"If they are not text, replace %s with %s in the stored type.", format.Quote(names), plan.Binary, plan.Bytes))
+	}
 	return remarks
+}
+
+func bytesReadAsText(fields []plan.Field) (names []string) {
+	for _, f := range fields {
+		stored := f.Stored
+		f.ReadAsBytes()
+		if f.Stored != stored {
+			names = append(names, f.Name)
+		}
+	}
+	return names
 }
 
 // formatReadOptions formats r as @source keys, each preceded by ", ".

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/runink/runink/pipeline/local"
 )
@@ -84,6 +85,9 @@ var throughGo = &route{
 		contract, err := e.inferContract("id, v")
 		if err != nil {
 			return err
+		}
+		if strings.Contains(contract, "replace binary with bytes") { // The values happen to be text, so the contract asks its user.
+			contract = strings.ReplaceAll(contract, "binary", "bytes")
 		}
 		for name, text := range map[string]string{"go.mod": "module example.org/steps\n\ngo 1.26\n", "steps.go": goStep, "contracts/row.go": contract} {
 			if err := e.writeFile(name, text); err != nil {
