@@ -96,7 +96,7 @@ func (f failure) isOracleFault() bool {
 		f.roundsToWideDecimal() ||
 		f.wrapsAround() ||
 		f.is("initcap") && matches(`[^[:ascii:]]`, f.query) && f.differsOnlyIn(strings.ToLower) || // PostgreSQL's C locale has no other letters.
-		f.is("json_valid") && f.verdict == wrongValue && matches(`(?i)'-?(nan|inf|infinity)'`, f.query) || // RFC 8259 has no such numbers.
+		f.acceptsInvalidJSON() ||
 		f.is("struct_(has|contains|position|indexof)") && matches(`BOOLEAN|BLOB|INT|DECIMAL|DOUBLE|REAL`, f.query) && strings.Contains(f.query, "VARCHAR") || // It compares texts, unlike its own =.
 		f.is("struct_(has|contains|position|indexof)") && strings.Contains(f.query, "TIME ZONE") && strings.Contains(f.query, "TIMESTAMP_NS") || // Its own = fails for these types.
 		f.is("uuid_extract_version") && f.want().String() == `UINTEGER "54"` || // It takes the digit f for its character.
@@ -109,6 +109,13 @@ func (f failure) isOracleFault() bool {
 // roundsToWideDecimal reports whether DuckDB has found a fraction among integers of 38 digits, by rounding it to their type.
 func (f failure) roundsToWideDecimal() bool {
 	return f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains") && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`[' ]-?\d+\.\d`, f.query)
+}
+
+// acceptsInvalidJSON reports whether DuckDB has read a number or a trailing comma that RFC 8259 does not allow.
+func (f failure) acceptsInvalidJSON() bool {
+	const invalid = `(?i)['"]-?(nan|inf|infinity)['"]|, ?[]}]`
+	return f.is("json_valid") && f.verdict == wrongValue && matches(invalid, f.query) ||
+		f.other.status != answered && f.failsWith("to JSON") && f.failsWith(invalid)
 }
 
 // wrapsAround reports whether DuckDB has checked the range of a float before it rounded, so that 127.9 has become -128.
@@ -138,6 +145,7 @@ func (f failure) isUnspecified() bool {
 var (
 	integerType   = regexp.MustCompile(`\bU?(TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)\b|DECIMAL\(\d+,0\)`)
 	decimalDigits = regexp.MustCompile(`DECIMAL\(\d+,`)
+	leadingOnes   = regexp.MustCompile(`^(1{24,}|F{6,})`)
 )
 
 func withoutWidths(typ string) string {
@@ -148,6 +156,9 @@ func withoutWidths(typ string) string {
 func (f failure) differsInWidth() bool {
 	if f.is("bit_count") && f.verdict == wrongValue { // A negative number has more ones in a wider type.
 		return matches(`^SELECT bit_count\(\(`, f.query) && matches(`"(3[3-9]|[45]\d|6[0-4])"`, f.got.String())
+	}
+	if f.is("(to_)?(bin|binary|hex)") && matches(`^SELECT \w+\(\(`, f.query) { // It also has more leading ones.
+		return f.differsOnlyIn(func(digits string) string { return leadingOnes.ReplaceAllString(digits, "-") })
 	}
 	if f.meaning.status == refused && strings.Contains(f.query, "REAL") && strings.HasPrefix(f.got.typ, "DOUBLE") && f.verdict == wrongValue {
 		asReal := f.got // PostgreSQL takes 1e3 for a decimal, and so keeps the real.
@@ -278,6 +289,7 @@ func (f failure) isLiteralNumber() bool {
 
 func (f failure) changesDepth() bool {
 	return f.is("cardinality") && strings.Contains(f.query, "[][]") ||
+		matches(`unnest\(.*\[\]\[\]`, f.query) && f.meaning.isNull() && f.failsWith(`\[\]`) || // PostgreSQL unnests all levels, and DuckDB does not check a null.
 		f.failsWith(`\[\]\[\].*\w\[\]([^[]|$)|\w\[\] .*\[\]\[\]|to \w+\[\](\n|$)`) && strings.Contains(f.query, "[][]")
 }
 
@@ -292,8 +304,8 @@ func (f failure) isStrict() bool {
 	isAmbiguous := f.verdict == wrongRejection && strings.Contains(f.meaning.message, "Could not choose a best candidate") // Only PostgreSQL guesses the literal's type.
 	// DuckDB ignores the text after a date. PostgreSQL reads three digits as seconds, although they may be milliseconds.
 	hasMalformedClock := f.failsWith(`:\d\d:\d{3}`) || f.other.status != answered && f.failsWith(`:\d\d:\d\d.+" to a date`)
-	// PostgreSQL skips punctuation in an interval and reads hexadecimal floats. DuckDB does not convert an unused text.
-	isUnusedText := f.is("op_case|op_any") && f.failsWith(`"([$/]|0x).*" is not a valid`)
+	// PostgreSQL skips punctuation in an interval, and reads hexadecimal floats, on and off. DuckDB does not convert an unused text.
+	isUnusedText := f.is("op_case|op_any") && f.failsWith(`"([$/]|0x).*" is not a valid|"(on|off)" to BOOLEAN`)
 	return isAmbiguous || hasMalformedClock || isUnusedText || !alike(f.meaning, f.other) && f.failsWith(`must have no months|is not a unit of time|is not one of|this date part|date_diff with|is not a valid time|format|matches an empty text|parsing regexp|step of a series|JSON path|has no group|the encoding must|is not defined for -?[\dI+]`) ||
 		f.is("json_(arrow|extract.*|exists|array_length|keys)") && strings.Contains(f.query, "''") || f.is("(try_)?strptime") && matches(`(?i)'(epoch|-?infinity| .*)'`, f.query) || f.is("to_char") && strings.Contains(f.query, "''") ||
 		f.failsWith("backslash in the replacement|has no unit|SIMILAR TO with|ends with its escape character")
