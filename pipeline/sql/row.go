@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -65,6 +66,9 @@ func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) 
 // elements, so that '01' IN (5, '1') is true.
 func inValues(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
 	pairs := in(at, value, list)
+	if floats := inFloats(at, value, list); floats != nil {
+		return corrected(floats, pairs, "")
+	}
 	if value.Op != logical.OpText || !slices.ContainsFunc(list, func(s *logical.Expr) bool { return s.Op == logical.OpText }) {
 		return pairs
 	}
@@ -72,6 +76,27 @@ func inValues(at offset, value *logical.Expr, list []*logical.Expr) *logical.Exp
 		return corrected(in(at, value, adapted), pairs, "the literals of this IN are compared as text")
 	}
 	return pairs
+}
+
+// inFloats is IN for a REAL. Exact constants get the widest type among the list's float constants, so that
+// 0.1::REAL IN (0.1, 2::REAL) is true, and 0.1::REAL IN (0.1, 2::DOUBLE) is false. It returns nil for other operands.
+func inFloats(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
+	isExact := func(s *logical.Expr) bool { return s.Constant && s.Type.IsExact() }
+	var widest types.Type
+	for _, s := range list {
+		if s.Constant && s.Type.Kind == types.FloatKind && widest != types.Float64 {
+			widest = cmp.Or(s.Precise, s.Type) // Language 0.4 has widened a cast to REAL.
+		}
+	}
+	if value.Type != types.Float32 || widest.Kind != types.FloatKind || !slices.ContainsFunc(list, isExact) {
+		return nil
+	}
+	return in(at, value, mapAll(list, func(s *logical.Expr) *logical.Expr {
+		if isExact(s) {
+			return cast(s.At, s, widest)
+		}
+		return s
+	}))
 }
 
 // in is IN with a list. The engine looks up the constants in a set.

@@ -202,3 +202,17 @@ func TestTextIsInfiniteOnlyInTheNewestLanguage(t *testing.T) {
 		}
 	}
 }
+
+func TestListOfFloatsGivesItsTypeToExactNumbers(t *testing.T) {
+	const query = "SELECT r IN (0.1, 2::real) AS a, r IN (0.1, 2::real, 3e0) AS b, r IN (0.1, 2::double) AS c FROM (SELECT (n / 10)::real AS r FROM t)"
+	r := compileWithData(t, "@language(\"0.5\")\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n1\n20\n")
+	if r.Diags.HasErrors() {
+		t.Fatal(r.Diags.Render())
+	}
+	if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := outputOf(t, r, "result.csv"), "a,b,c\ntrue,false,false\ntrue,true,true\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

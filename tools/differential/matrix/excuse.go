@@ -270,7 +270,7 @@ func (f failure) concernsJSON() bool {
 	}
 	isTextForDuckDB := f.is("(array|list)_(extract|element|slice)|subscript") && f.meaning.typ == "VARCHAR"
 	isLabel := f.is("json_valid") && strings.Contains(f.query, "ENUM") // DuckDB makes it a JSON string.
-	isConversion := f.is("cast_(u?int|struct|list|map|binary).*|jsonb_array_length") && !alike(f.meaning, f.other)
+	isConversion := f.is("cast_(u?int|struct|list|map|binary).*|cast_time|jsonb_array_length") && !alike(f.meaning, f.other)
 	losesNull := f.verdict == wrongValue && strings.Contains(f.query, "CAST('null' AS JSON)") && matches(`\[(NULL, )?(x\d|CAST\('null')|ROW\(`, f.query)
 	ordersWithList := f.is("greatest|least") && f.failsWith("to a list or a struct")
 	return isTextForDuckDB || ordersWithList || isLabel || isConversion || losesNull || f.failsWith(`nested value|(by|comparing) JSON|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.verdict == wrongValue && same(f.got, f.want(), isSameJSON)
@@ -296,6 +296,7 @@ func (f failure) changesDepth() bool {
 func (f failure) isOutOfRange() bool {
 	return matches(`\d{39}`, f.query+f.want().String()) && (f.got.status == rejected || f.got.isNull()) ||
 		f.failsWith(`outside the years|38 digits|(\d{5}|: -\d+)-\d\d-\d\d .* is not a valid time`) ||
+		f.failsWith("the date is out of range") && matches(`\d{7}-\d\d-\d\d`, f.want().String()) ||
 		matches(`\d{38}`, f.query) && f.failsWith(`to DECIMAL\(38,[1-9]`) || // It keeps the places of another operand.
 		strings.Contains(f.query, "TIMESTAMP_NS") && f.failsWith("encode .* out of range")
 }
