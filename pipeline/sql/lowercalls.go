@@ -20,10 +20,10 @@ func (l *lowerer) aggregate(r *logical.Aggregate, need *logical.ColumnSet) strea
 }
 
 // signedKeys returns calls that compute the float keys again, because the step stores -0 as 0. A stream has none, since
-// the key of a group must not change when further rows arrive.
+// the key of a group must not change when further rows arrive. Language 0.4 has none, since it would widen a REAL.
 func (l *lowerer) signedKeys(r *logical.Aggregate, need *logical.ColumnSet) (calls []logical.Result) {
 	for _, key := range need.Among(r.Keys) {
-		if key.Type.Kind == types.FloatKind && !l.streaming {
+		if key.Type.Kind == types.FloatKind && l.ExactTypes && !l.streaming {
 			calls = append(calls, logical.Result{Column: key, Function: "max", Args: logical.Refs(r.At, key)})
 		}
 	}
