@@ -439,7 +439,8 @@ func (l *lowerer) union(r *logical.Union, need *logical.ColumnSet) stream {
 	return out
 }
 
-// unionInput is like project. It gives each column the plan type that it has where another input computes it.
+// unionInput lowers one input of a union, and projects it. All inputs must have the same plan types, so it converts each
+// column whose plan type differs from that of a computed value.
 func (l *lowerer) unionInput(at offset, r logical.Relation, columns []*logical.Column, names []string) stream {
 	var (
 		declared []*logical.Column

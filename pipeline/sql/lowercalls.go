@@ -19,8 +19,9 @@ func (l *lowerer) aggregate(r *logical.Aggregate, need *logical.ColumnSet) strea
 	return l.aggregateStep(r, append(usedCalls(r.Calls, need), l.signedKeys(r, need)...))
 }
 
-// signedKeys returns calls that compute the float keys again, because the step stores -0 as 0. A stream has none, since
-// the key of a group must not change when further rows arrive. Language 0.4 has none, since it would widen a REAL.
+// signedKeys returns a call of max for each float key, which restores the sign of -0: the step stores that key as 0.
+// It returns none for a stream, where a later 0 would change the key of a group, and for language 0.4, where subtotals
+// would turn a REAL key into a DOUBLE.
 func (l *lowerer) signedKeys(r *logical.Aggregate, need *logical.ColumnSet) (calls []logical.Result) {
 	for _, key := range need.Among(r.Keys) {
 		if key.Type.Kind == types.FloatKind && l.ExactTypes && !l.streaming {
