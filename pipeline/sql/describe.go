@@ -57,7 +57,7 @@ func (b *binder) summarize(place syntax.At, c *logical.Column, g *grouping, rows
 	distinct := count(asKey(keyOf(logical.ColumnRef(c, at))))
 	distinct.Function = "count_distinct"
 	nulls := arithmetic(at, "-", rows, g.add(at, count(logical.ColumnRef(c, at))))
-	percentage := arithmetic(at, "/", arithmetic(at, "*", nulls, logical.IntLiteral(100, at)), scalarCall(at, "nullif", []*logical.Expr{rows, logical.IntLiteral(0, at)}))
+	percentage := arithmetic(at, "/", arithmetic(at, "*", nulls, logical.IntLiteral(100, at)), nullIfZero(rows))
 	return []target{
 		{"min", statistic(isOrdered, "min", x)},
 		{"max", statistic(isOrdered, "max", x)},

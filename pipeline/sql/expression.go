@@ -107,7 +107,8 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	case *syntax.Is:
 		return truthTest(n.Test, e.bind(n.X))
 	case *syntax.NotDistinct:
-		return logical.And(pairwise(at, e.row(n.Left), e.row(n.Right), func(l, r *logical.Expr) *logical.Expr { return same(at, l, r) })...)
+		left, right := e.comparands(at, e.row(n.Left), e.row(n.Right))
+		return logical.And(pairwise(at, left, right, func(l, r *logical.Expr) *logical.Expr { return same(at, l, r) })...)
 	case *syntax.Between:
 		return e.between(n)
 	case *syntax.In:
@@ -320,7 +321,7 @@ func (e *exprBinder) caseExpr(n *syntax.Case) *logical.Expr {
 	for _, arm := range n.Arms {
 		when := e.bind(arm.When)
 		if subject != nil {
-			when = compare(when.At, "=", subject, when)
+			when = e.compare(when.At, "=", subject, when)
 		}
 		conditions = append(conditions, condition("WHEN", when))
 		results = append(results, e.bind(arm.Then))
@@ -337,7 +338,7 @@ func (e *exprBinder) caseExpr(n *syntax.Case) *logical.Expr {
 func (e *exprBinder) between(n *syntax.Between) *logical.Expr {
 	x, low, high := e.bind(n.X), e.bind(n.Low), e.bind(n.High)
 	within := func(low, high *logical.Expr) *logical.Expr {
-		return logical.And(compare(n.Pos(), ">=", x, low), compare(n.Pos(), "<=", x, high))
+		return logical.And(e.compare(n.Pos(), ">=", x, low), e.compare(n.Pos(), "<=", x, high))
 	}
 	if n.Symmetric {
 		return logical.Or(within(low, high), within(high, low))

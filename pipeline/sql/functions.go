@@ -105,6 +105,9 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	if name == "date" && len(args) == 1 && logical.IsText(args[0].Type) && e.ExactTypes {
 		return e.checkedCast(args[0], types.Date)
 	}
+	if name == "nullif" && len(args) == 2 {
+		return choose(e.compare(at, "=", args[0], args[1]), null(args[0].Type, at), args[0])
+	}
 	if name == "to_json" && len(args) == 1 && !logical.IsText(args[0].Type) && e.ExactTypes {
 		return e.checkedCast(args[0], types.JSON)
 	}
@@ -152,8 +155,6 @@ func conditional(at offset, name string, args []*logical.Expr) *logical.Expr {
 	switch n := len(args); {
 	case (name == "greatest" || name == "least") && n > 0:
 		return extreme(at, name, args)
-	case name == "nullif" && n == 2:
-		return choose(compare(at, "=", args[0], args[1]), null(args[0].Type, at), args[0])
 	case name == "coalesce" && n > 0:
 		return coalesce(at, args...)
 	case name == "if" && n == 3:

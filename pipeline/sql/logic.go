@@ -2,8 +2,6 @@ package sql
 
 import (
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
@@ -60,19 +58,6 @@ func compare(at offset, operator string, l, r *logical.Expr) *logical.Expr {
 	return s
 }
 
-// widenedFor makes a real a double if it is compared with a double literal that no real equals. The engine would round
-// that literal instead, which is right only for an exact number such as 0.1.
-func widenedFor(s, other *logical.Expr) *logical.Expr {
-	if s.Type != types.Float32 || other.Type != types.Float64 {
-		return s
-	}
-	v, err := strconv.ParseFloat(strings.Trim(other.Spelling, "()"), 64)
-	if err != nil || v == float64(float32(v)) {
-		return s
-	}
-	return corrected(cast(s.At, s, types.Float64), s, "this real is compared with a double that is rounded to a real")
-}
-
 // negations maps each comparison to its opposite.
 var negations = map[string]string{"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 
@@ -107,6 +92,10 @@ func condition(clause string, s *logical.Expr) *logical.Expr {
 		fail(s.At, "compare it with a value", "the argument of %s is %s, but must be boolean", clause, typeName(s.Type))
 	}
 	return s
+}
+
+func nullIfZero(s *logical.Expr) *logical.Expr {
+	return choose(compare(s.At, "=", s, logical.IntLiteral(0, s.At)), null(s.Type, s.At), s)
 }
 
 // nullWith returns s, or null wherever one of the others is null.

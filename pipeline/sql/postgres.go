@@ -43,7 +43,7 @@ func (b *binder) postgresCall(at offset, name string, args []*logical.Expr) *log
 	case name == "date_trunc" && (n == 2 && args[1].Type.HasDate() || n == 3):
 		return postgresTruncation(at, args)
 	case name == "array_length" && n == 2:
-		return scalarCall(at, "nullif", []*logical.Expr{scalarCall(at, name, args), logical.IntLiteral(0, at)})
+		return nullIfZero(scalarCall(at, name, args))
 	case name == "timezone" && slices.Contains(abbreviations, strings.ToUpper(args[0].Literal)):
 		refuse(args[0].At, "name a place, such as 'Europe/Berlin'", "the time zone %s, which has no summer time in PostgreSQL,", args[0].Literal)
 	case name == "timezone" && n == 2 && args[1].Type == types.Date: // PostgreSQL prefers the timestamp with a zone.

@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -49,24 +48,30 @@ func compareRows(at offset, operator string, l, r []*logical.Expr) *logical.Expr
 	return result
 }
 
+// compareRows binds a comparison of rows that the query contains.
+func (b *binder) compareRows(at offset, operator string, l, r []*logical.Expr) *logical.Expr {
+	l, r = b.comparands(at, l, r)
+	return compareRows(at, operator, l, r)
+}
+
 // inList binds IN with a list of values or of rows.
 func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) *logical.Expr {
 	l := e.row(tested)
 	if !isRow(tested) {
-		return inValues(at, l[0], e.bindAll(items))
+		return e.inValues(at, l[0], e.bindAll(items))
 	}
 	var tests []*logical.Expr
 	for _, item := range items {
-		tests = append(tests, compareRows(at, "=", l, e.row(item)))
+		tests = append(tests, e.compareRows(at, "=", l, e.row(item)))
 	}
 	return logical.Or(tests...)
 }
 
 // inValues is IN with values. If the tested value is a literal, the literals of the list take their type from the other
 // elements, so that '01' IN (5, '1') is true.
-func inValues(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
+func (b *binder) inValues(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
 	pairs := in(at, value, list)
-	if floats := inFloats(at, value, list); floats != nil {
+	if floats := b.inFloats(at, value, list); floats != nil {
 		return corrected(floats, pairs, "")
 	}
 	if value.Op != logical.OpText || !slices.ContainsFunc(list, func(s *logical.Expr) bool { return s.Op == logical.OpText }) {
@@ -76,27 +81,6 @@ func inValues(at offset, value *logical.Expr, list []*logical.Expr) *logical.Exp
 		return corrected(in(at, value, adapted), pairs, "the literals of this IN are compared as text")
 	}
 	return pairs
-}
-
-// inFloats is IN for a REAL. Exact constants get the widest type among the list's float constants, so that
-// 0.1::REAL IN (0.1, 2::REAL) is true, and 0.1::REAL IN (0.1, 2::DOUBLE) is false. It returns nil for other operands.
-func inFloats(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
-	isExact := func(s *logical.Expr) bool { return s.Constant && s.Type.IsExact() }
-	var widest types.Type
-	for _, s := range list {
-		if s.Constant && s.Type.Kind == types.FloatKind && widest != types.Float64 {
-			widest = cmp.Or(s.Precise, s.Type) // Language 0.4 has widened a cast to REAL.
-		}
-	}
-	if value.Type != types.Float32 || widest.Kind != types.FloatKind || !slices.ContainsFunc(list, isExact) {
-		return nil
-	}
-	return in(at, value, mapAll(list, func(s *logical.Expr) *logical.Expr {
-		if isExact(s) {
-			return cast(s.At, s, widest)
-		}
-		return s
-	}))
 }
 
 // in is IN with a list. The engine looks up the constants in a set.
@@ -136,7 +120,7 @@ func (e *exprBinder) quantified(n *syntax.Quantified) *logical.Expr {
 	case isMembership && len(elements) > 0:
 		return negatedIf(all, e.inList(at, n.X, elements))
 	case isMembership:
-		return negatedIf(all, equalsAny(at, e.bind(n.Of), e.bind(n.X)))
+		return negatedIf(all, e.equalsAny(at, e.bind(n.Of), e.bind(n.X)))
 	case len(elements) == 0 && isComparison && all:
 		return not(comparesWithAny(at, negations[operator], e.bind(n.X), e.bind(n.Of)))
 	case len(elements) == 0 && isComparison:
@@ -152,9 +136,9 @@ func (e *exprBinder) quantified(n *syntax.Quantified) *logical.Expr {
 	return logical.Or(tests...)
 }
 
-func equalsAny(at offset, list, value *logical.Expr) *logical.Expr {
+func (b *binder) equalsAny(at offset, list, value *logical.Expr) *logical.Expr {
 	if list.Op == logical.OpText {
-		return inLiteralList(at, list, value)
+		return b.inLiteralList(at, list, value)
 	}
 	if list.Type.Kind != types.ListKind && list.Type != types.Null {
 		refuse(at, castToList, "searching in %s", typeName(list.Type))
@@ -166,7 +150,7 @@ func equalsAny(at offset, list, value *logical.Expr) *logical.Expr {
 }
 
 // inLiteralList is = ANY ('{1, 2}'), whose elements are compared like literals.
-func inLiteralList(at offset, list, value *logical.Expr) *logical.Expr {
+func (b *binder) inLiteralList(at offset, list, value *logical.Expr) *logical.Expr {
 	texts, err := types.List(types.Text).Parse(list.Literal)
 	if err != nil {
 		fail(list.At, "write a list as [1, 2]", "%v", err)
@@ -180,7 +164,7 @@ func inLiteralList(at offset, list, value *logical.Expr) *logical.Expr {
 	if len(elements) == 0 {
 		return boolLiteral(false, at)
 	}
-	return in(at, value, elements)
+	return b.inValues(at, value, elements)
 }
 
 // comparesWithAny is ANY with an inequality, for which only the least and the greatest element matter.

@@ -67,6 +67,7 @@ func (e *exprBinder) quantifiedSubquery(n *syntax.Quantified, q *syntax.Query) *
 	s := e.newSubquery(n.Pos(), logical.AnySubquery, q)
 	s.Args = e.row(n.X)
 	checkSubqueryWidth(s, len(s.Args))
+	s.Args, s.Subquery.Values = e.comparands(n.Pos(), s.Args, s.Subquery.Values)
 	s.Subquery.Operator = n.Op
 	if n.All {
 		s.Subquery.Operator = negation

@@ -203,6 +203,23 @@ func TestTextIsInfiniteOnlyInTheNewestLanguage(t *testing.T) {
 	}
 }
 
+func TestComputedRealIsComparedLikeAColumn(t *testing.T) {
+	const query = "SELECT r = 0.1 AS a, (n / 10.0)::real = 0.1 AS b, 0.1::real = 0.1 AS c, r IN (SELECT 0.1) AS d FROM (SELECT n, (n / 10.0)::real AS r FROM t)"
+	for dialect, want := range map[string]string{"duckdb": "true,true,true,true", "postgres": "false,false,false,false"} {
+		settings := "@language(\"0.5\")\n@dialect(" + dialect + ")\n"
+		r := compileWithData(t, settings+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n1\n")
+		if r.Diags.HasErrors() {
+			t.Fatal(r.Diags.Render())
+		}
+		if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := outputOf(t, r, "result.csv"), "a,b,c,d\n"+want+"\n"; got != want {
+			t.Errorf("%s: got %q, want %q", dialect, got, want)
+		}
+	}
+}
+
 func TestListOfFloatsGivesItsTypeToExactNumbers(t *testing.T) {
 	const query = "SELECT r IN (0.1, 2::real) AS a, r IN (0.1, 2::real, 3e0) AS b, r IN (0.1, 2::double) AS c FROM (SELECT (n / 10)::real AS r FROM t)"
 	r := compileWithData(t, "@language(\"0.5\")\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n1\n20\n")

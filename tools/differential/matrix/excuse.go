@@ -201,7 +201,7 @@ func (f failure) followsPostgres() bool {
 	if f.is("op_concat") && f.verdict == wrongType && f.got.typ == f.other.typ { // A literal takes the type of the other operand.
 		return alike(f.got, f.other)
 	}
-	if f.verdict != wrongValue || f.is("op_divide|op_order|like|similar_to") { // These must have DuckDB's meaning.
+	if f.verdict != wrongValue || f.is("op_divide|op_order|like|similar_to") || f.comparesReal() { // These must have DuckDB's meaning.
 		return false
 	}
 	printsBinary := matches("BLOB|unhex|from_hex|unbin|from_b|encode", f.query) && matches(`VARCHAR|JSON|INTERVAL`, f.got.typ) && strings.Contains(f.got.String(), `\x`)
@@ -215,6 +215,11 @@ func (f failure) followsPostgres() bool {
 	// DuckDB gives the elements of a written list a common type before it casts them.
 	castsEachElement := f.is("cast_list_text") && f.other.status != answered && strings.HasPrefix(f.query, "SELECT CAST((ARRAY[")
 	return castsEachElement || printsBinary || isUnchecked || joinsOnlyNulls || hasNullSeparator || failsToo || keepsDefault || alike(f.got, f.other)
+}
+
+// comparesReal reports whether a REAL is compared with another value, which each dialect does in its own way.
+func (f failure) comparesReal() bool {
+	return f.is("op_rounded") || f.is("op_(equal|less|distinct|in)") && slices.Contains(f.types, "float32")
 }
 
 func (f failure) countsCharacters() bool {
@@ -273,7 +278,8 @@ func (f failure) concernsJSON() bool {
 	isConversion := f.is("cast_(u?int|struct|list|map|binary).*|cast_time|jsonb_array_length") && !alike(f.meaning, f.other)
 	losesNull := f.verdict == wrongValue && strings.Contains(f.query, "CAST('null' AS JSON)") && matches(`\[(NULL, )?(x\d|CAST\('null')|ROW\(`, f.query)
 	ordersWithList := f.is("greatest|least") && f.failsWith("to a list or a struct")
-	return isTextForDuckDB || ordersWithList || isLabel || isConversion || losesNull || f.failsWith(`nested value|(by|comparing) JSON|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.verdict == wrongValue && same(f.got, f.want(), isSameJSON)
+	countsBoolean := f.other.status != answered && f.failsWith(`"(true|false)" to a number`) // PostgreSQL refuses that cast too.
+	return isTextForDuckDB || countsBoolean || ordersWithList || isLabel || isConversion || losesNull || f.failsWith(`nested value|(by|comparing) JSON|not defined for json|distinct JSON`) || (strings.Contains(f.got.typ, "JSON") || f.is("json.*")) && f.verdict == wrongValue && same(f.got, f.want(), isSameJSON)
 }
 
 var isoTime = regexp.MustCompile(`(-\d\d)T`)

@@ -23,6 +23,8 @@ func (f failure) isOracleFaultOnTimes() bool {
 		return matches("century|millennium|isoyear", f.query)
 	case f.is("timezone|at_time_zone"): // DuckDB gives Oslo the oldest offset of Berlin.
 		return has("Europe/Oslo") && matches(`'(0001|1582)-\d\d-\d\d' AS DATE`, f.query) && f.verdict == wrongValue
+	case f.is("strftime"): // It prints only the last four digits of an ISO year.
+		return has("%G") && matches(`\d{5}-\d\d-\d"`, f.got.String()) && f.verdict == wrongValue
 	case f.is("cast_time"): // Its TRY_CAST fails.
 		return has("TRY_CAST") && f.got.isNull() && strings.Contains(f.meaning.message, "TIME of infinite")
 	case f.roundsShareOfMonth(), f.misordersIntervals():

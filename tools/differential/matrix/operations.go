@@ -68,6 +68,13 @@ var operators = map[string][]string{
 	"op_struct":   {"struct_pack(a := {0}, b := {1})", "{'a': {0}}"},
 	"op_identity": {"{0}"},
 
+	// Values that differ only by rounding are seldom drawn together.
+	"op_rounded": {
+		"CAST({0} AS REAL) = {0}", "{0} < CAST({0} AS REAL)", "CAST({0} AS REAL) IS DISTINCT FROM {0}", "CAST({0} AS REAL) BETWEEN {0} AND {0}",
+		"CAST({0} AS REAL) IN ({0}, {1})", "{0} IN (CAST({0} AS REAL), {1})", "{0} IN ({0} + 1, CAST({1} AS FLOAT8))", "CAST({0} AS REAL) IN (SELECT {0})",
+		"nullif(CAST({0} AS REAL), {0}) IS NULL", "CASE {0} WHEN CAST({0} AS REAL) THEN 1 END",
+	},
+
 	"cast_length":  {"CAST({0} AS varchar(2))", "CAST({0} AS char(3)) || '.'", "CAST({0} AS char) || '.'"},
 	"like":         {"{0} LIKE {1}", "{0} NOT ILIKE {1}", "{0} LIKE {1} ESCAPE '!'", "{0} ^@ {1}"},
 	"similar_to":   {"{0} SIMILAR TO {1}"},

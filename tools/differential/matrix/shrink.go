@@ -51,12 +51,12 @@ func (r *runner) askWithoutNulls(ctx context.Context, o outcome) (outcome, error
 	return o, nil
 }
 
-// withoutNulls returns a case that has ordinary values in place of the nulls.
+// withoutNulls returns a case that has ordinary values in place of those that are or contain a null.
 func withoutNulls(c *call, in input) (filled input) {
 	for _, row := range in {
 		row = slices.Clone(row)
 		for i, a := range c.args {
-			if strings.HasPrefix(row[i].DuckDB, "CAST(NULL") {
+			if strings.Contains(row[i].DuckDB, "NULL") {
 				row[i] = a.Values[0]
 			}
 			if row[i].DuckDB == "NULL" { // It fits most parameters.
