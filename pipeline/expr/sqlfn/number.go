@@ -52,10 +52,12 @@ func logarithm(f func(float64) float64) func(float64) float64 {
 	}
 }
 
-// log10 is exact for powers of ten, so that floor(log10(x)) counts digits.
+// log10 is exact for powers of ten, so that floor(log10(x)) counts digits. A subnormal number can be far
+// from the power that it is nearest to.
 func log10(x float64) float64 {
+	const smallestNormal = 0x1p-1022
 	y := ops.Log10(x)
-	if whole := math.Round(y); math.Pow10(int(whole)) == x {
+	if whole := math.Round(y); x >= smallestNormal && math.Pow10(int(whole)) == x {
 		return whole
 	}
 	return y

@@ -23,7 +23,7 @@ func numbers() []Type {
 		define("uint64", "integer", "UBIGINT", "").withTexts("2", "7", "0", "95", "9223372036854775808", "18446744073709551615"),
 		define("float32", "float", "FLOAT", "real").withTexts("0.5", "7", "0.1", "0", "-0.0", "-2.5", "16777216", "3.4028235e38", "1e-45", "Infinity", "-Infinity", "NaN"),
 		define("float64", "float", "DOUBLE", "double precision").withTexts("0.5", "7", "0.1", "0", "-0.0", "1", "-2.5", "12.5", "0.30000000000000004",
-			"9223372036854775808", "1.7976931348623157e308", "5e-324", "Infinity", "-Infinity", "NaN"),
+			"9223372036854775808", "1.7976931348623157e308", "5e-324", "1e-323", "Infinity", "-Infinity", "NaN"),
 		define("decimal9_2", "decimal", "DECIMAL(9,2)", "numeric(9,2)").withTexts("0.5", "7", "0", "0.01", "-2.5", "10.25", "9999999.99", "-9999999.99"),
 		define("decimal18_6", "decimal", "DECIMAL(18,6)", "numeric(18,6)").withTexts("0.5", "7", "0", "-0.000001", "999999999999.999999", "-999999999999.999999"),
 		define("decimal38_0", "decimal", "DECIMAL(38,0)", "numeric(38,0)").withTexts("2", "7", "0", "-1", "9223372036854775808",
