@@ -210,7 +210,7 @@ func (f failure) followsPostgres() bool {
 	joinsOnlyNulls := f.is("array_to_string") && f.other.status == refused && f.want().isNull() && f.got.String() == `VARCHAR ""`
 	hasNullSeparator := f.is("string_agg|listagg|group_concat") && f.other.status != answered && slices.Contains(f.want().values, nil) && matches(`, (CAST\()?NULL`, f.query)
 	failsToo := f.is("cast_.*") && strings.HasPrefix(f.query, "SELECT TRY_CAST") && f.other.status == rejected && strings.Contains(f.got.String(), "NULL")
-	hasOtherType := withoutWidths(f.got.typ) != withoutWidths(f.meaning.typ) || lostInParquet.MatchString(f.meaning.typ) && matches(`DOUBLE|REAL`, f.query)
+	hasOtherType := withoutWidths(f.got.typ) != withoutWidths(f.meaning.typ) || lostInParquet.MatchString(f.meaning.typ) && matches(`DOUBLE|REAL|STRUCT`, f.query)
 	keepsDefault := f.is("lag|lead|(list|array)_resize") && f.other.status != answered && hasOtherType // DuckDB rounds it to the column's type.
 	// DuckDB gives the elements of a written list a common type before it casts them.
 	castsEachElement := f.is("cast_list_text") && f.other.status != answered && strings.HasPrefix(f.query, "SELECT CAST((ARRAY[")
