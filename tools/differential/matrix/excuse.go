@@ -319,7 +319,7 @@ func (f failure) isStrict() bool {
 }
 
 func (f failure) isFloatStatistic() bool {
-	isExtreme := matches(`Infinity|NaN|'-?(inf|nan)'|e\+?30?8|e-(324|45)|\d{12}`, f.query)
+	isExtreme := matches(`Infinity|NaN|'-?(inf|nan)'|e\+?30?8|e-(32[34]|45)|\d{12}`, f.query)
 	return f.is("(list|array)_.*(distance|product|similarity)") && f.meaning.typ == "FLOAT" && f.verdict == wrongValue ||
 		f.is("avg|mean|corr|covar_.*|stddev.*|var.*|regr_.*|median|(quantile|percentile)_cont|width_bucket") && (isExtreme || f.verdict == wrongType || f.isCancellation()) ||
 		f.is("median|quantile_cont") && strings.HasPrefix(f.meaning.typ, "DECIMAL") && f.differsByAtMost(lastDigit(f.meaning.typ)) ||
