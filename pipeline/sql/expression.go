@@ -321,7 +321,7 @@ func (e *exprBinder) caseExpr(n *syntax.Case) *logical.Expr {
 	for _, arm := range n.Arms {
 		when := e.bind(arm.When)
 		if subject != nil {
-			when = e.compare(when.At, "=", subject, when)
+			when = e.comparison(when.At, "=", subject, when)
 		}
 		conditions = append(conditions, condition("WHEN", when))
 		results = append(results, e.bind(arm.Then))
@@ -338,7 +338,7 @@ func (e *exprBinder) caseExpr(n *syntax.Case) *logical.Expr {
 func (e *exprBinder) between(n *syntax.Between) *logical.Expr {
 	x, low, high := e.bind(n.X), e.bind(n.Low), e.bind(n.High)
 	within := func(low, high *logical.Expr) *logical.Expr {
-		return logical.And(e.compare(n.Pos(), ">=", x, low), e.compare(n.Pos(), "<=", x, high))
+		return logical.And(e.comparison(n.Pos(), ">=", x, low), e.comparison(n.Pos(), "<=", x, high))
 	}
 	if n.Symmetric {
 		return logical.Or(within(low, high), within(high, low))

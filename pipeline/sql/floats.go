@@ -10,8 +10,8 @@ import (
 	"github.com/runink/runink/pipeline/logical"
 )
 
-// compare binds a comparison that the query contains. Unlike the function compare, it follows the dialect.
-func (b *binder) compare(at offset, operator string, l, r *logical.Expr) *logical.Expr {
+// comparison is like compare, but first converts the operands as the dialect requires.
+func (b *binder) comparison(at offset, operator string, l, r *logical.Expr) *logical.Expr {
 	return compare(at, operator, b.comparand(l, r), b.comparand(r, l))
 }
 
@@ -34,6 +34,7 @@ func (b *binder) comparand(s, other *logical.Expr) *logical.Expr {
 	return s
 }
 
+// roundsToReal reports whether the query has DuckDB's rule for comparing a REAL with an exact number.
 func (b *binder) roundsToReal() bool { return b.ExactTypes && !b.Postgres }
 
 // toFloat converts a number. A literal stays one, so that the engine can check it against a set or a file's statistics.
@@ -70,7 +71,7 @@ func (b *binder) inFloats(at offset, value *logical.Expr, list []*logical.Expr) 
 	if common == types.Null || value.Type == types.Float64 {
 		return nil
 	}
-	tests := mapAll(apart, func(s *logical.Expr) *logical.Expr { return b.compare(at, "=", value, s) })
+	tests := mapAll(apart, func(s *logical.Expr) *logical.Expr { return b.comparison(at, "=", value, s) })
 	if len(together) == 0 {
 		return logical.Or(tests...)
 	}
@@ -82,8 +83,8 @@ func (b *binder) inFloats(at offset, value *logical.Expr, list []*logical.Expr) 
 	return logical.Or(append(tests, in(at, tested, mapAll(together, convert)))...)
 }
 
-// commonFloat returns the widest float type among some numbers. It returns Null if there is none, or if a value has
-// another kind.
+// commonFloat returns DOUBLE if list contains one, or else REAL if it contains one. It returns Null if list has no
+// float, or has a value that is not a number.
 func commonFloat(list []*logical.Expr) (common types.Type) {
 	list = slices.DeleteFunc(slices.Clone(list), func(s *logical.Expr) bool { return !hasOwnType(s) })
 	for _, s := range list {

@@ -248,7 +248,7 @@ func (b *binder) join(j *syntax.Join, left source, lateral, outer *scope, with *
 	using := mergedColumns(at, j, left, right)
 	var conditions []*logical.Expr
 	for _, pair := range using {
-		conditions = append(conditions, b.compare(at, "=", logical.ColumnRef(pair[0].column, at), logical.ColumnRef(pair[1].column, at)))
+		conditions = append(conditions, b.comparison(at, "=", logical.ColumnRef(pair[0].column, at), logical.ColumnRef(pair[1].column, at)))
 	}
 	if j.On != nil {
 		e := &exprBinder{binder: b, scope: &scope{columns: all.columns, outer: outer}, with: with, clause: "ON"}

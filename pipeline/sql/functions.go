@@ -106,7 +106,7 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 		return e.checkedCast(args[0], types.Date)
 	}
 	if name == "nullif" && len(args) == 2 {
-		return choose(e.compare(at, "=", args[0], args[1]), null(args[0].Type, at), args[0])
+		return choose(e.comparison(at, "=", args[0], args[1]), null(args[0].Type, at), args[0])
 	}
 	if name == "to_json" && len(args) == 1 && !logical.IsText(args[0].Type) && e.ExactTypes {
 		return e.checkedCast(args[0], types.JSON)

@@ -11,7 +11,7 @@ import (
 
 func (e *exprBinder) operator(at offset, name string, left, right syntax.Expr) *logical.Expr {
 	if negations[name] != "" {
-		return e.compareRows(at, name, e.row(left), e.row(right))
+		return e.rowComparison(at, name, e.row(left), e.row(right))
 	}
 	if name == "+" || name == "-" {
 		if v, ok := e.withMonths(right); ok {
@@ -85,7 +85,7 @@ func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical
 	}
 	switch name {
 	case "=", "<>", "<", "<=", ">", ">=":
-		return e.compare(at, name, l, r)
+		return e.comparison(at, name, l, r)
 	case "||":
 		return concatenation(at, l, r)
 	case "+", "-", "*", "%", "^":

@@ -48,8 +48,8 @@ func compareRows(at offset, operator string, l, r []*logical.Expr) *logical.Expr
 	return result
 }
 
-// compareRows binds a comparison of rows that the query contains.
-func (b *binder) compareRows(at offset, operator string, l, r []*logical.Expr) *logical.Expr {
+// rowComparison is like compareRows, but first converts the operands as the dialect requires.
+func (b *binder) rowComparison(at offset, operator string, l, r []*logical.Expr) *logical.Expr {
 	l, r = b.comparands(at, l, r)
 	return compareRows(at, operator, l, r)
 }
@@ -62,7 +62,7 @@ func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) 
 	}
 	var tests []*logical.Expr
 	for _, item := range items {
-		tests = append(tests, e.compareRows(at, "=", l, e.row(item)))
+		tests = append(tests, e.rowComparison(at, "=", l, e.row(item)))
 	}
 	return logical.Or(tests...)
 }
