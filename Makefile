@@ -4,15 +4,15 @@ SHELL := /bin/bash
 export PATH := $(CURDIR)/build/bin:$(PATH)
 
 # Versions of the tools that only developers need.
-BUF := github.com/bufbuild/buf/cmd/buf@v1.75.0
+BUF := github.com/bufbuild/buf/cmd/buf@v1.76.0
 PROTOC_GEN_GO := google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12
-PROTOC_GEN_GO_GRPC := google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.0
+PROTOC_GEN_GO_GRPC := google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2
 GRPC_GATEWAY := github.com/grpc-ecosystem/grpc-gateway/v2
-GRPC_GATEWAY_VERSION := v2.32.0
+GRPC_GATEWAY_VERSION := v2.35.0
 GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
-GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.1.4
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
 # Disable gRPC's tracing, which we do not use. It forces the linker to keep every exported method of every type,
 # which accounts for a sixth of the node binary.
@@ -35,28 +35,26 @@ help: ## list the targets
 
 include tools/servers/servers.mk
 
-# Debian packages needed in addition to Go, git, gcc and make: to boot machines in QEMU, write media and run the tests.
+# Debian packages needed in addition to Go, Node.js, git, gcc and make: to boot machines in QEMU, write media and run the tests.
 QEMU_PACKAGES := qemu-system-x86 xz-utils
 MEDIA_PACKAGES := xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin ipxe
 TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf swtpm sbsigntool dosfstools ipxe-qemu debootstrap squashfs-tools cryptsetup-bin skopeo strace \
   slurmctld slurmd slurmdbd slurm-client munge openssh-client \
   bash-completion rpm zsh fish neovim jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool qemu-system-arm qemu-efi-aarch64 libelf1 ibverbs-providers
 
-# Install Debian's nodejs and npm only if npm is missing. Other Node.js packages include npm and conflict with Debian's.
-NPM := $$(command -v npm >/dev/null || echo nodejs npm)
-
 # Installing packages uses one CPU, so the servers that are written in Go are built meanwhile.
 .PHONY: setup
 setup: ## install everything the tests need (Debian packages, Go modules, servers)
 	(go mod download && $(MAKE) --no-print-directory $(filter build/bin/%,$(SERVERS))) & trap wait EXIT; \
-	  tools/setup.sh $(QEMU_PACKAGES) $(MEDIA_PACKAGES) $(TEST_PACKAGES) $(SERVER_PACKAGES) $(NPM) && wait $$!
+	  tools/setup.sh $(QEMU_PACKAGES) $(MEDIA_PACKAGES) $(TEST_PACKAGES) $(SERVER_PACKAGES) && wait $$!
 	cd examples/flights && go mod download
 	@$(MAKE) --no-print-directory $(SERVERS) tools/duckdb/node_modules
 	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/deltalake build/iceberg build/postgres build/python build/dbt build/pypdf; fi
 
 # The OpenID provider, the type checker and DuckDB come from npm. None of their packages needs install scripts.
 tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckdb/node_modules editors/vscode/node_modules: %/node_modules: %/package-lock.json
-	cd $(@D) && npm ci --ignore-scripts --no-audit --no-fund
+	@command -v npm >/dev/null || { echo "$@ comes from npm: install Node.js 26 first" >&2; exit 1; }
+	cd $(@D) && npm ci --engine-strict --ignore-scripts --no-audit --no-fund
 	@touch $@
 
 .PHONY: runink
@@ -182,7 +180,7 @@ SPARK := python=3.11 pyspark=4.1.2 openjdk=21.0.10
 
 .PHONY: bench-setup
 bench-setup: ## install the peers that bench compares against; Polars, Spark and Flink need micromamba
-	tools/setup.sh $(BENCH_PACKAGES) $(NPM)
+	tools/setup.sh $(BENCH_PACKAGES)
 	@$(MAKE) --no-print-directory tools/duckdb/node_modules
 	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/python build/bench/polars bench-spark bench-flink; \
 	  else echo "Polars, Spark and Flink come from conda-forge: without micromamba the benchmarks skip Polars and Spark, and the streams and python groups fail"; fi

@@ -25,7 +25,7 @@ import (
 
 // Limits on the combined size of the kernel and the initramfs, in bytes.
 const (
-	MaxCompressed = 46 << 20 // for the cloud image
+	MaxCompressed = 47 << 20 // for the cloud image
 	MaxMetal      = 90 << 20 // for the metal image; a boot disk has space for two images
 )
 

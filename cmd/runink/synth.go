@@ -103,8 +103,8 @@ func (f *synthFlags) invalidRows(c *cobra.Command, generator *synth.Generator) (
 	var notes strings.Builder
 	for _, arg := range f.breaks {
 		breaks := generator.Breaks()
-		if at := strings.LastIndexByte(arg, ':'); at >= 0 {
-			breaks = []synth.Break{{Column: arg[:at], Rule: arg[at+1:]}}
+		if column, rule, ok := strings.CutLast(arg, ":"); ok {
+			breaks = []synth.Break{{Column: column, Rule: rule}}
 		} else if arg != "all" {
 			return nil, badUsage(c, "--break %q is not COLUMN:RULE or all", arg)
 		}

@@ -126,7 +126,7 @@ func (p *publication) checkCompleted(ctx context.Context, f *stagedFile, isPerma
 
 // deleteReplaced deletes the objects whose keys differ from that of a file only in their number.
 func (p *publication) deleteReplaced(ctx context.Context, files []*stagedFile) error {
-	suffix := p.target.key[strings.LastIndex(p.target.key, connector.FileNumber)+len(connector.FileNumber):]
+	_, suffix, _ := strings.CutLast(p.target.key, connector.FileNumber)
 	var prefixes []string
 	current, seen := map[string]bool{}, map[string]bool{}
 	for _, f := range files {

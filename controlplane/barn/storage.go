@@ -39,7 +39,7 @@ func (b *Barn) openStorage(c *Config) (err error) {
 		return errs.E(errs.Unavailable, op, "%w", err).WithField("dir")
 	}
 	hlog := newHCLogger(c.Logger)
-	damage := new(damagedTables)
+	var damage damagedTables
 	if b.tables, err = openTables(b.dir, b.disk); err != nil && !errors.As(err, &damage) {
 		return err
 	}

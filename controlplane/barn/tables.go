@@ -67,7 +67,7 @@ var (
 
 // openTables opens or creates the tables, and verifies all of their content.
 //
-// Errors: errs.Corrupt with *damagedTables only if the file is damaged.
+// Errors: errs.Corrupt with damagedTables only if the file is damaged.
 func openTables(dir string, disk *Disk) (*tables, error) {
 	const op = "open barn"
 	path := filepath.Join(dir, tablesFile)
@@ -89,7 +89,7 @@ func openTables(dir string, disk *Disk) (*tables, error) {
 	case errors.As(err, new(unix.Errno)):
 		err = errs.E(errs.Unavailable, op, "%s: %w", path, err).WithHint("check the disk and its free space")
 	case !errors.Is(err, errs.Unimplemented):
-		err = errs.E(errs.Corrupt, op, "%s: %w", path, &damagedTables{err, t.applied})
+		err = errs.E(errs.Corrupt, op, "%s: %w", path, damagedTables{err, t.applied})
 	}
 	if err == nil {
 		return t, nil

@@ -175,7 +175,7 @@ func isValidBranch(page []byte, count int, referenced map[uint64]bool) bool {
 
 // discardTables replaces damaged tables with empty ones, which reconcile and replayLog then fill. The replica keeps its
 // log and its vote, so it forgets nothing that it has promised.
-func (b *Barn) discardTables(damage *damagedTables) (err error) {
+func (b *Barn) discardTables(damage damagedTables) (err error) {
 	if err := b.checkRebuildable(max(damage.applied, 1)); err != nil {
 		return errs.E(readErrorKind(err), "rebuild tables", "%w, and %w", damage, err)
 	}

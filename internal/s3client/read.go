@@ -39,7 +39,7 @@ func CopyRange(ctx context.Context, c *s3.Client, bucket string, split connector
 	// Try a single request first, and switch to parallel requests only if it is slow or ends early. A single request
 	// is cheapest for both sides: the server can send the file directly, and nothing is buffered here.
 	n, err := o.request(ctx, w, offset, length, true)
-	if _, truncated := errors.AsType[*truncatedError](err); !truncated {
+	if _, truncated := errors.AsType[truncatedError](err); !truncated {
 		return err
 	}
 	return o.copyParallel(ctx, w, offset+n, offset+length)
@@ -135,7 +135,7 @@ func (o *object) copy(ctx context.Context, w io.Writer, offset, length int64) er
 		if n > 0 {
 			retries = 0
 		}
-		truncated, ok := errors.AsType[*truncatedError](err)
+		truncated, ok := errors.AsType[truncatedError](err)
 		if err != nil && !ok {
 			return err
 		}
@@ -157,10 +157,10 @@ func (o *object) copy(ctx context.Context, w io.Writer, offset, length int64) er
 type truncatedError struct{ error }
 
 // Unwrap returns the cause.
-func (e *truncatedError) Unwrap() error { return e.error }
+func (e truncatedError) Unwrap() error { return e.error }
 
-// request sends one request and writes its response to w. It returns a *truncatedError if another request may fetch
-// the rest. If abortIfSlow is true, it also abandons a slow response and returns a *truncatedError.
+// request sends one request and writes its response to w. It returns a truncatedError if another request may fetch
+// the rest. If abortIfSlow is true, it also abandons a slow response and returns a truncatedError.
 func (o *object) request(ctx context.Context, w io.Writer, offset, length int64, abortIfSlow bool) (int64, error) {
 	in := &s3.GetObjectInput{Bucket: &o.bucket, Key: &o.Name, Range: aws.String(fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))}
 	if o.Version != "" {
@@ -195,7 +195,7 @@ func (o *object) request(ctx context.Context, w io.Writer, offset, length int64,
 		return n, err // from w
 	}
 	if n < length {
-		return n, &truncatedError{orEOF(body.err)}
+		return n, truncatedError{orEOF(body.err)}
 	}
 	return n, nil
 }

@@ -117,11 +117,11 @@ func (g *generator) step(b *plan.Block) error {
 	}
 	for _, name := range names {
 		goType := g.plan.Schemas[name].GoType
-		dot := strings.LastIndexByte(goType, '.')
-		if dot < 0 {
+		pkg, typeName, ok := strings.CutLast(goType, ".")
+		if !ok {
 			return errs.E(errs.Invalid, op, "schema %s has invalid Go type %q", name, goType)
 		}
-		types = append(types, g.importUser(goType[:dot])+goType[dot:])
+		types = append(types, g.importUser(pkg)+"."+typeName)
 	}
 	st, in, out := b.Step, "", ""
 	if len(types) > 0 {
@@ -146,8 +146,8 @@ func (g *generator) step(b *plan.Block) error {
 	case st.Kind == plan.StepFlatMap:
 		bind, params, body = "FlatMap", fmt.Sprintf("%s, emit func(%s)) error", row, out), "return "+call+"*row, emit)"
 	case st.Kind == plan.StepKeyed && st.Timed != nil && strings.Contains(st.Timed.GoType, "."):
-		dot := strings.LastIndexByte(st.Timed.GoType, '.')
-		state := g.importUser(st.Timed.GoType[:dot]) + st.Timed.GoType[dot:]
+		pkg, typeName, _ := strings.CutLast(st.Timed.GoType, ".")
+		state := g.importUser(pkg) + "." + typeName
 		bind, params, body = "Keyed", fmt.Sprintf("state *%s, %s, emit func(%s)) error", state, row, out), "return "+call+"state, *row, emit)"
 	case st.Kind == plan.StepBatch && st.Pointers:
 		bind, params, body = "Batches", fmt.Sprintf("in *sdk.Batch[%s], out *sdk.Batch[%s]) error", in, out), "return "+call+"in, out)"

@@ -72,7 +72,7 @@ func TestExpressionTooLarge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := r.Diags.Render(); !strings.Contains(got, "x.dsl:3:10024: error[E209]: expression: brackets are nested more than 10000 levels deep") || len(got) > 10000 {
+	if got := r.Diags.Render(); !strings.Contains(got, "x.dsl:3:10022: error[E209]: expression: brackets are nested more than 9998 levels deep") || len(got) > 10000 {
 		t.Errorf("got %d bytes of diagnostics, want a short E209 error about nesting: %.1000s", len(got), got)
 	}
 }

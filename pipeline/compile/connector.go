@@ -21,7 +21,8 @@ import (
 
 // resolveConnector finds the connector for a URI's scheme and asks it to describe the endpoint.
 func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, location string, uriError func(string, ...any) *lang.Diagnostic) {
-	if host, _, _ := strings.Cut(location, "/"); strings.Contains(host, "@") && strings.Contains(host[:strings.LastIndex(host, "@")], ":") {
+	authority, _, _ := strings.Cut(location, "/")
+	if user, _, ok := strings.CutLast(authority, "@"); ok && strings.Contains(user, ":") {
 		uriError("URI must not contain a password").WithHint("store the password as a secret in the herd and reference it with @secret")
 		return
 	}

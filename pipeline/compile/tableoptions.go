@@ -167,11 +167,11 @@ func setHeaderRows(o *plan.TableOptions, values []string) bool {
 func setTypes(o *plan.TableOptions, values []string) bool {
 	o.Types = map[string]string{}
 	for _, value := range values {
-		at := strings.LastIndexByte(value, '=')
-		if at < 0 {
+		name, typ, ok := strings.CutLast(value, "=")
+		if !ok {
 			return false
 		}
-		name, typ := strings.TrimSpace(value[:at]), strings.TrimSpace(value[at+1:])
+		name, typ = strings.TrimSpace(name), strings.TrimSpace(typ)
 		layout, isTime := strings.CutPrefix(typ, "time ")
 		if known := cast.IsColumnType(typ) || typ == infer.Typed || typ == plan.Interval || isTime && text.CheckLayout(layout) == nil; !known || name == "" || o.Types[name] != "" {
 			return false

@@ -10,12 +10,15 @@ import (
 	"github.com/expr-lang/expr/parser/lexer"
 )
 
-// MaxParts limits both the total number of values and operators in an expression and the nesting depth of its
-// brackets. The expr-lang parser also limits the number of values and operators, but it checks that limit only after
-// it returns from the innermost subexpression. Until then, it recurses for each operator and bracket, so a deeply
-// nested expression could overflow the stack and crash the process. checkSize therefore applies the limits before
-// parsing.
-const MaxParts = 10000
+// The expr-lang parser has limits of its own, but its errors do not say what to change. checkSize therefore applies
+// the limits before parsing.
+const (
+	// MaxParts limits the total number of values and operators in an expression.
+	MaxParts = 10000
+	// MaxDepth limits the nesting depth of brackets. The parser also counts the whole expression and the innermost
+	// operand as levels.
+	MaxDepth = parser.MaxNesting - 2
+)
 
 // parse is like parser.Parse, but is safe for input of any length and nesting depth.
 func parse(src string) (*parser.Tree, error) {
@@ -50,8 +53,8 @@ func checkSize(src string) error {
 			operators++ // each operator creates at least one node
 		}
 		switch {
-		case depth > MaxParts:
-			err = fmt.Errorf("brackets are nested more than %d levels deep; use fewer, or split the expression into several steps", MaxParts)
+		case depth > MaxDepth:
+			err = fmt.Errorf("brackets are nested more than %d levels deep; use fewer, or split the expression into several steps", MaxDepth)
 		case operators > MaxParts:
 			err = fmt.Errorf("the expression has more than %d operators; split it into several steps", MaxParts)
 		default:

@@ -17,14 +17,14 @@ func TestSize(t *testing.T) {
 		src  string
 		from int // position of the error, or -1 if the expression is valid
 	}{
-		"brackets":              {nested(MaxParts), -1},
-		"too many brackets":     {nested(5_000_000), MaxParts},
-		"too many lists":        {"n in " + strings.Repeat("[", 5_000_000), 5 + MaxParts},
+		"brackets":              {nested(MaxDepth), -1},
+		"too many brackets":     {nested(5_000_000), MaxDepth},
+		"too many lists":        {"n in " + strings.Repeat("[", 5_000_000), 5 + MaxDepth},
 		"too many operators":    {strings.Repeat("!", 5_000_000) + "b", MaxParts},
 		"brackets in text":      {`"` + strings.Repeat("(", 5_000_000) + `" == ""`, -1},
 		"brackets in a row":     {"n > 1" + strings.Repeat(" or (b)", 4000), -1},
 		"a long list":           {"n in [1" + strings.Repeat(",1", 9000) + "]", -1},
-		"brackets of a call":    {strings.Repeat("abs(", 5_000_000), 4*MaxParts + 3},
+		"brackets of a call":    {strings.Repeat("abs(", 5_000_000), 4*MaxDepth + 3},
 		"right-associative ops": {"n" + strings.Repeat("**n", 5_000_000), 1 + 3*MaxParts},
 	} {
 		_, err := Parse(tc.src, fields, nil)

@@ -58,7 +58,7 @@ func StartOIDC(t Owner, o OIDCOptions) *OIDC {
 func (p *OIDC) start(t Owner) {
 	t.Helper()
 	program := filepath.Dir(installedPath(t, "tools/servers/oidcprovider/node_modules"))
-	cmd := exec.Command("node", "--import", "./node18.mjs", "server.mjs", p.dir)
+	cmd := exec.Command("node", "server.mjs", p.dir)
 	cmd.Dir, cmd.Env = program, environment()
 	p.process = start(t, p.address, cmd, syscall.SIGKILL)
 }

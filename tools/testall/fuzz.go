@@ -67,9 +67,6 @@ func fuzz(ctx context.Context, t *tally, _ []longTest) error {
 			wg.Go(func() {
 				defer func() { <-free }()
 				events, err := fuzzTarget(ctx, p, target, strings.TrimSpace(string(cache)))
-				for again := 0; again < 2 && isSpuriousDeadline(events, err); again++ {
-					events, err = fuzzTarget(ctx, p, target, strings.TrimSpace(string(cache)))
-				}
 				reported, readErr := t.read(bytes.NewReader(events), source{prefix: "(fuzz) "})
 				mu.Lock()
 				defer mu.Unlock()
@@ -102,12 +99,6 @@ func fuzzTarget(ctx context.Context, p *fuzzPackage, target, cache string) ([]by
 		err = fmt.Errorf("timed out: %w", context.Cause(ctx))
 	}
 	return events.Bytes(), err
-}
-
-// isSpuriousDeadline detects a race in Go's fuzzing engine (golang/go#75804, fixed in Go 1.27): when its time is up,
-// a target may fail with the engine's own deadline error and no failing input.
-func isSpuriousDeadline(events []byte, err error) bool {
-	return err != nil && bytes.Contains(events, []byte("context deadline exceeded")) && !bytes.Contains(events, []byte("Failing input"))
 }
 
 // buildFuzz builds the test binaries of pkgs and records their paths.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -134,7 +133,7 @@ func TestFuzzTarget(t *testing.T) {
 		t.Fatal(err)
 	}
 	events, err := fuzzTarget(t.Context(), p, "FuzzParse", t.TempDir())
-	if err != nil && !isSpuriousDeadline(events, err) {
+	if err != nil {
 		t.Fatalf("%v\n%s", err, events)
 	}
 	var out strings.Builder
@@ -164,25 +163,6 @@ func TestFuzzPackages(t *testing.T) {
 	for want, module := range map[string]string{"sdk/frame FuzzParse": ".", "pipeline/lang FuzzParse": ".", "controlplane/barn FuzzReadSnapshot": "."} {
 		if found[want] != module {
 			t.Errorf("%s: module %q, want %q", want, found[want], module)
-		}
-	}
-}
-
-func TestIsSpuriousDeadline(t *testing.T) {
-	failed := errors.New("exit status 1")
-	late := "fuzz: elapsed: 3s\n--- FAIL: FuzzX (3.04s)\n    context deadline exceeded\n"
-	for _, tt := range []struct {
-		events string
-		err    error
-		want   bool
-	}{
-		{late, failed, true},
-		{late, nil, false},
-		{late + "    Failing input written to testdata/fuzz/FuzzX/1\n", failed, false},
-		{"--- FAIL: FuzzX (0.1s)\n    panic: index out of range\n", failed, false},
-	} {
-		if got := isSpuriousDeadline([]byte(tt.events), tt.err); got != tt.want {
-			t.Errorf("%q, %v: %v", tt.events, tt.err, got)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func FuzzEvent(f *testing.F) {
 
 func TestTypeErrorReportsFieldPath(t *testing.T) {
 	for field, event := range map[string]string{
-		"outputs.outputFacets.outputStatistics.rowCount": `{"outputs": [{"outputFacets": {"outputStatistics": {"rowCount": "many"}}}]}`,
+		"outputs.0.outputFacets.outputStatistics.rowCount": `{"outputs": [{"outputFacets": {"outputStatistics": {"rowCount": "many"}}}]}`,
 		"job.name": `{"job": {"name": 7}}`,
 		"event":    `[]`,
 	} {

@@ -78,8 +78,8 @@ func numberedURI(uri string, ordinal, file int) (string, error) {
 	if file >= filesPerWriter || len(number) > connector.FileNumberDigits {
 		return "", errs.E(errs.Invalid, "stage output", "%s has too many files", uri).WithHint("partition the sink by a column")
 	}
-	at := strings.LastIndex(uri, plan.FileNumber)
-	return uri[:at] + number + uri[at+len(plan.FileNumber):], nil
+	prefix, suffix, _ := strings.CutLast(uri, plan.FileNumber)
+	return prefix + number + suffix, nil
 }
 
 func (w *StagedWriter) endFile() error {

@@ -20,8 +20,8 @@ func addPaths(t table) {
 	})...)
 	t.add("parse_filename", takes(types.Text, types.Boolean, types.Text).returns(types.Text, func(a *Args) (types.Value, error) {
 		name := a.text(0)[strings.LastIndexAny(a.text(0), pathSeparators(a.Values[2]))+1:]
-		if dot := strings.LastIndexByte(name, '.'); a.Values[1].(bool) && dot >= 0 {
-			return name[:dot], nil
+		if a.Values[1].(bool) {
+			name, _, _ = strings.CutLast(name, ".")
 		}
 		return name, nil
 	}))

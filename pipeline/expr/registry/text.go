@@ -30,8 +30,8 @@ func addTexts(t table) {
 	t.add("quote_literal", unary(quoteLiteral))
 	t.add("parse_filename", unary(fileName), binary(func(path string, trimExtension bool) string {
 		name := fileName(path)
-		if dot := strings.LastIndexByte(name, '.'); trimExtension && dot >= 0 {
-			return name[:dot]
+		if trimExtension {
+			name, _, _ = strings.CutLast(name, ".")
 		}
 		return name
 	}))

@@ -1,7 +1,7 @@
 // The test collector is a separate module so that it does not affect Runink's dependency versions.
 module github.com/runink/runink/tools/servers/collector
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/open-telemetry/opentelemetry-collector-contrib/exporter/fileexporter v0.165.0

@@ -1,7 +1,7 @@
 // The ACME test server is a separate module so that it does not affect Runink's dependency versions.
 module github.com/runink/runink/tools/servers/pebble
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/letsencrypt/pebble/v2/cmd/pebble

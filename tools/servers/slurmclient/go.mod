@@ -1,7 +1,7 @@
 // This client of Slurm's REST API is a separate module so that it does not affect Runink's dependency versions.
 module github.com/runink/runink/tools/servers/slurmclient
 
-go 1.26.0
+go 1.27.0
 
 require github.com/jontk/slurm-client v0.4.0
 

@@ -178,7 +178,7 @@ func TestDoctorClocks(t *testing.T) {
 }
 
 func TestDoctorGoVersion(t *testing.T) {
-	for version, want := range map[string]string{"go1.26.0": OK, "go1.27rc1": OK, "go2.0": OK, "go1.9": Lacking, "go1.25.4": Lacking, "devel go1.27-abc": Unknown} {
+	for version, want := range map[string]string{"go1.27.0": OK, "go1.28rc1": OK, "go2.0": OK, "go1.9": Lacking, "go1.26.8": Lacking, "devel go1.27-abc": Unknown} {
 		if got := goVersionCheck(Finding{Result: Lacking, NextStep: "install"}, version); got.Result != want {
 			t.Errorf("goVersionCheck(%s) = %+v, want %q", version, got, want)
 		}

@@ -238,7 +238,7 @@ func clockCheck(state int, status int32, err error, now time.Time) Finding {
 }
 
 // minGoVersion is the oldest Go version that can compile bundles. It is the version that the sdk module requires.
-var minGoVersion = [2]int{1, 26}
+var minGoVersion = [2]int{1, 27}
 
 // checkPipelines checks for the tools that the pipeline compiler runs.
 func checkPipelines(ctx context.Context) []Finding {
