@@ -39,8 +39,9 @@ func TestSSHIntoAJob(t *testing.T) {
 			curl -s --socks5-hostname localhost:8125 localhost:8123/data | cmp - data
 			$ssh $job curl -s localhost:8126/data | cmp - data; $ssh -qS control -O exit $job`, ""},
 		{"a daemon outlives its connection", `pid=$($ssh $job 'nohup sleep 999 >/dev/null 2>&1 & echo $!'); $ssh $job cat /proc/$pid/comm`, "sleep"},
+		// If the tests themselves run under nohup, the client would inherit that it ignores SIGHUP.
 		{"nohup survives a killed client", `for signal in HUP TERM KILL; do rm -f pids
-			setsid $ssh -tt $job 'nohup sh -c "echo \$\$ $$ . >/dev/tty; exec sleep 999" >/dev/null 2>&1 & wait' >pids 2>log & client=$!; disown
+			setsid env --default-signal=HUP $ssh -tt $job 'nohup sh -c "echo \$\$ $$ . >/dev/tty; exec sleep 999" >/dev/null 2>&1 & wait' >pids 2>log & client=$!; disown
 			until [ -s pids ]; do sleep 0.1; done; read pid shell rest <pids; kill -$signal -- -$client
 			$ssh $job "while [ -e /proc/$shell ]; do sleep 0.1; done; cat /proc/$pid/comm"; done`, "sleep sleep sleep"},
 		{"another user", `AS=2002 $ssh $job echo entered 2>log; echo $?; grep -c 'belongs to ada' log`, "255 1"},
