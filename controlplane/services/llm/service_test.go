@@ -92,7 +92,11 @@ func entry(key string, subjects ...string) llmhost.Entry {
 func (l leader) expectLookup(herd, want string, entries ...llmhost.Entry) {
 	l.t.Helper()
 	found, err := l.lookup(l.t.Context(), l.view(), herd, entries)
-	if got := fmt.Sprintf("%s", found); err != nil || got != want {
+	answers := make([]string, len(found))
+	for i, answer := range found {
+		answers[i] = string(answer) // As a json.RawMessage, a miss would print like a stored null.
+	}
+	if got := fmt.Sprint(answers); err != nil || got != want {
 		l.t.Errorf("lookup in herd %s returned %s, want %s: %v", herd, got, want, err)
 	}
 }
@@ -108,8 +112,8 @@ func TestCache(t *testing.T) {
 	}
 	forget("sales", "subject-ann", 0)
 	l.must(l.store(ctx, l.view(), "sales", []llmhost.Entry{entry("key-one", "subject-ann"), entry("key-two", "subject-cy")}))
-	l.expectLookup("sales", `["answer to key-one" null]`, entry("key-one", "subject-bob"), entry("key-three", "subject-bob"))
-	l.expectLookup("lab", `[null]`, entry("key-one"))
+	l.expectLookup("sales", `["answer to key-one" ]`, entry("key-one", "subject-bob"), entry("key-three", "subject-bob"))
+	l.expectLookup("lab", `[]`, entry("key-one"))
 	for _, word := range []string{"key-", "subject-", "answer to", "YW5zd2VyIHRv", "ImFuc3dlciB0"} {
 		if all := l.dump(cachePrefix); strings.Contains(all, word) {
 			t.Errorf("the state contains %q in plain text:\n%s", word, all)
@@ -117,10 +121,10 @@ func TestCache(t *testing.T) {
 	}
 	forget("lab", "subject-bob", 0)
 	forget("sales", "subject-bob", 1) // the answer was stored for ann, but is removed because bob's row read it from the cache
-	l.expectLookup("sales", `[null "answer to key-two"]`, entry("key-one"), entry("key-two"))
+	l.expectLookup("sales", `[ "answer to key-two"]`, entry("key-one"), entry("key-two"))
 
 	l.must(l.h.Propose(ctx, "restore", nil, "", nil))
-	l.expectLookup("sales", `[null]`, entry("key-two"))
+	l.expectLookup("sales", `[]`, entry("key-two"))
 }
 
 func TestCacheIsBoundedBySizeAndAge(t *testing.T) {

@@ -21,10 +21,16 @@ func addPaths(t table) {
 	t.add("parse_filename", takes(types.Text, types.Boolean, types.Text).returns(types.Text, func(a *Args) (types.Value, error) {
 		name := a.text(0)[strings.LastIndexAny(a.text(0), pathSeparators(a.Values[2]))+1:]
 		if a.Values[1].(bool) {
-			name, _, _ = strings.CutLast(name, ".")
+			return withoutExtension(name), nil
 		}
 		return name, nil
 	}))
+}
+
+// withoutExtension removes the last dot of a file name and the text after it.
+func withoutExtension(name string) string {
+	stem, _, _ := strings.CutLast(name, ".")
+	return stem
 }
 
 // ofPath returns the overloads with and without the name of the separators.

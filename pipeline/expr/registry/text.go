@@ -31,7 +31,7 @@ func addTexts(t table) {
 	t.add("parse_filename", unary(fileName), binary(func(path string, trimExtension bool) string {
 		name := fileName(path)
 		if trimExtension {
-			name, _, _ = strings.CutLast(name, ".")
+			return withoutExtension(name)
 		}
 		return name
 	}))

@@ -39,7 +39,7 @@ func TestSSHIntoAJob(t *testing.T) {
 			curl -s --socks5-hostname localhost:8125 localhost:8123/data | cmp - data
 			$ssh $job curl -s localhost:8126/data | cmp - data; $ssh -qS control -O exit $job`, ""},
 		{"a daemon outlives its connection", `pid=$($ssh $job 'nohup sleep 999 >/dev/null 2>&1 & echo $!'); $ssh $job cat /proc/$pid/comm`, "sleep"},
-		// If the tests themselves run under nohup, the client would inherit that it ignores SIGHUP.
+		// env resets SIGHUP, which the client would ignore if the tests run under nohup.
 		{"nohup survives a killed client", `for signal in HUP TERM KILL; do rm -f pids
 			setsid env --default-signal=HUP $ssh -tt $job 'nohup sh -c "echo \$\$ $$ . >/dev/tty; exec sleep 999" >/dev/null 2>&1 & wait' >pids 2>log & client=$!; disown
 			until [ -s pids ]; do sleep 0.1; done; read pid shell rest <pids; kill -$signal -- -$client

@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -174,6 +175,16 @@ func TestDoctorClocks(t *testing.T) {
 		if got := checkExpiry("certificate", cert, now.Add(at), "renew it"); got.Result != want || want != OK && got.NextStep == "" {
 			t.Errorf("checkExpiry after %s = %+v, want %q", at, got, want)
 		}
+	}
+}
+
+func TestMinGoVersionMatchesTheEngine(t *testing.T) {
+	mod, err := os.ReadFile("../../../../pipeline/go.mod.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := fmt.Sprintf("\ngo %d.%d.", minGoVersion[0], minGoVersion[1]); !strings.Contains(string(mod), want) {
+		t.Errorf("pipeline/go.mod.txt has no line that starts with %q; update minGoVersion", want[1:])
 	}
 }
 
