@@ -15,9 +15,9 @@ import (
 const (
 	// MaxParts limits the total number of values and operators in an expression.
 	MaxParts = 10000
-	// MaxDepth limits the nesting depth of brackets. The parser also counts the whole expression and the innermost
-	// operand as levels.
-	MaxDepth = parser.MaxNesting - 2
+	// MaxDepth limits the nesting depth of brackets. It is two less than parser.MaxNesting, because the parser also
+	// counts the whole expression and the innermost operand as levels.
+	MaxDepth = 9998
 )
 
 // parse is like parser.Parse, but is safe for input of any length and nesting depth.
