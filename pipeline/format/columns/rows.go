@@ -92,6 +92,14 @@ type Rows struct {
 	cursors []valueCursor // by column
 }
 
+// Reset makes p a part with the given columns and no pages. It keeps the scratch space.
+func (p *Rows) Reset(columns []*Column, firstRow int64, from int) {
+	*p = Rows{
+		Columns: columns, FirstRow: firstRow, From: from, Pages: vector.Zeros(p.Pages, len(columns)),
+		slots: p.slots, selected: p.selected, loaded: p.loaded,
+	}
+}
+
 // Fill behaves like format.ColumnPart.Fill.
 func (p *Rows) Fill(b *vector.Batch, from, to int) ([]sdk.Reject, error) {
 	clear(p.rejects)

@@ -29,18 +29,22 @@ func (e *excerpt) release() {
 // setRange decodes the rows [from, to) of the chunk, which must all be in p.
 func (e *excerpt) setRange(p *page, from, to int) error {
 	first, end := p.presence.valuesBefore(from-p.From), p.presence.valuesBefore(to-p.From)
-	e.Page = columns.Page{From: from, To: to, Values: p.Values, Dictionary: p.Dictionary}
+	e.Page = columns.Page{From: from, To: to, Values: p.Values}
 	if p.presence.hasNulls() { // Even if these rows have none, because nulls give a vector another dictionary.
 		e.present = p.presence.expand(e.present, from-p.From, to-p.From)
 		e.Present = e.present
 	}
 	switch {
-	case p.isCoded:
+	case p.dict != nil:
 		e.codes = vector.Sized(e.codes, end-first)
-		p.codes.decode(e.codes, first)
-		return e.useCodes(p)
-	case p.widen != nil:
-		e.useWidened(p, p.narrow[first:end])
+		if err := p.codes.decode(e.codes, first); err != nil {
+			return err
+		}
+		e.useCodes(p.dict.all())
+		e.Dictionary = &p.dict.entries
+		return e.checkCodes(p.dict)
+	case p.narrow.isSet():
+		e.useWidened(p.narrow.values[first:end], p.narrow.widen)
 	default:
 		e.FirstValue = first
 	}
@@ -49,18 +53,29 @@ func (e *excerpt) setRange(p *page, from, to int) error {
 
 // setRows decodes ascending rows of p, and numbers them from 0. Adding offset to a row gives its place in the page.
 func (e *excerpt) setRows(p *page, rows []int32, offset int) error {
-	e.Page = columns.Page{To: len(rows), Values: p.Values} // Converting the dictionary would cost more than the rows.
+	e.Page = columns.Page{To: len(rows), Values: p.Values}
 	e.findValues(p, rows, offset)
-	switch {
-	case p.isCoded:
-		p.codes.lookUp(e.codes)
-		return e.useCodes(p)
-	case p.widen != nil:
-		e.useWidened(p, vector.Gather(e.codes, p.narrow, e.codes))
-	default:
-		e.Index = e.codes
+	if p.dict == nil {
+		e.useSelected(p.Values, p.narrow)
+		return nil
 	}
+	if err := p.codes.lookUp(e.codes); err != nil {
+		return err
+	}
+	if err := e.checkCodes(p.dict); err != nil {
+		return err
+	}
+	e.useSelected(p.dict.decoded, p.dict.narrow) // Converting the dictionary would cost more than the rows.
 	return nil
+}
+
+// useSelected takes the values whose indexes are in codes, from narrow if that is set.
+func (e *excerpt) useSelected(values *columns.Values, narrow narrowValues) {
+	if narrow.isSet() {
+		e.useWidened(vector.Gather(e.codes, narrow.values, e.codes), narrow.widen)
+	} else {
+		e.useCodes(values)
+	}
 }
 
 // findValues sets Present, and sets codes to the position of each value among those of the page.
@@ -85,18 +100,22 @@ func (e *excerpt) findValues(p *page, rows []int32, offset int) {
 	}
 }
 
-func (e *excerpt) useCodes(p *page) error {
-	if len(e.codes) > 0 && int(kernel.MaxCode(e.codes)) >= p.dictLen {
-		return fmt.Errorf("index out of range for a dictionary of %d values", p.dictLen)
-	}
-	if e.Index = e.codes; e.Index == nil { // A nil Index would mean that the values are in row order.
-		e.Index = []int32{}
+func (e *excerpt) checkCodes(d *dictionaryPage) error {
+	if len(e.codes) > 0 && int(kernel.MaxCode(e.codes)) >= d.size {
+		return fmt.Errorf("index out of range for a dictionary of %d values", d.size)
 	}
 	return nil
 }
 
-func (e *excerpt) useWidened(p *page, values []int32) {
+func (e *excerpt) useCodes(values *columns.Values) {
+	e.Values = values
+	if e.Index = e.codes; e.Index == nil { // A nil Index would mean that the values are in row order.
+		e.Index = []int32{}
+	}
+}
+
+func (e *excerpt) useWidened(values []int32, widen widener) {
 	e.words.N = vector.Sized(e.words.N, len(values))
-	p.widen(e.words.N, values)
+	widen(e.words.N, values)
 	e.Values = &e.words
 }

@@ -222,7 +222,7 @@ func (l *cursor) freePage() {
 		l.free(l.page)
 	}
 	if l.levels != nil {
-		l.pages.put(l.levels)
+		putBuffer(l.levels)
 	}
 	l.page, l.levels, l.unread, l.nextValue = nil, nil, levels{}, 0
 }
@@ -237,13 +237,13 @@ func (l *cursor) load() error {
 		return err
 	}
 	if raw.rows < 0 && l.kind.absent {
-		l.pages.put(raw.buf)
+		putBuffer(raw.buf)
 		return nil
 	}
 	if raw.rows < 0 {
 		return l.setDictionary(raw)
 	}
-	l.levels = l.pages.get(2 * raw.rows)
+	l.levels = getBuffer(2 * raw.rows)
 	if l.maxRepLevel > 0 {
 		if l.unread.rep, err = decodeLevels((*l.levels)[raw.rows:], raw.repLevels, l.maxRepLevel); err != nil {
 			return fmt.Errorf("repetition levels: %w", err)
@@ -253,7 +253,7 @@ func (l *cursor) load() error {
 		return fmt.Errorf("definition levels: %w", err)
 	}
 	if l.kind.absent {
-		l.pages.put(raw.buf)
+		putBuffer(raw.buf)
 		return nil
 	}
 	count := bytes.Count(l.unread.def, []byte{byte(l.maxDefLevel)})

@@ -6,17 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/bits"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
-	"github.com/parquet-go/bitpack"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/pipeline/vector/kernel"
 )
 
@@ -37,33 +34,6 @@ type storage struct {
 var sharedZstd = sync.OnceValues(func() (*zstd.Decoder, error) {
 	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxPage))
 })
-
-// Buffers are pooled across all files, because getting fresh memory from the kernel takes longer than decompressing
-// a page.
-var buffers [4 * 64]sync.Pool // of *[]byte, by size class
-
-// sizeClass returns the pool index for a size, and the capacity of that pool's buffers. There are four classes per
-// power of two.
-func sizeClass(size int) (class, capacity int) {
-	shift := max(bits.Len(uint(size))-3, 8)
-	steps := (size + 1<<shift - 1) >> shift
-	return 4*(shift-8) + steps, steps << shift
-}
-
-func (*storage) get(size int) *[]byte {
-	class, capacity := sizeClass(size + bitpack.PaddingInt32) // see codeRuns
-	b, _ := buffers[class].Get().(*[]byte)
-	if b == nil {
-		return new(vector.Allocate[byte](size, capacity))
-	}
-	*b = (*b)[:size]
-	return b
-}
-
-func (*storage) put(b *[]byte) {
-	class, _ := sizeClass(cap(*b))
-	buffers[class].Put(b)
-}
 
 // pageReader reads the pages of one column chunk.
 //
@@ -149,7 +119,7 @@ func (s *pageReader) load(p *rawPage, levelKinds int) error {
 	if n := p.head.UncompressedPageSize; n < 0 || n > maxPage {
 		return tooLarge("%d MiB", int(n>>20), maxPage>>20)
 	}
-	compressed := s.get(int(p.head.CompressedPageSize))
+	compressed := getBuffer(int(p.head.CompressedPageSize))
 	if _, err := s.in.ReadAt(*compressed, p.offset); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -163,13 +133,13 @@ func (s *pageReader) load(p *rawPage, levelKinds int) error {
 		p.repLevels, p.defLevels = data[:repSize], data[repSize:levelsSize]
 	}
 	if s.codec != pqformat.Uncompressed && (p.head.Type != pqformat.DataPageV2 || !v2.IsCompressed.Valid || v2.IsCompressed.V) {
-		p.buf = s.get(max(int(p.head.UncompressedPageSize)-levelsSize, 0))
+		p.buf = getBuffer(max(int(p.head.UncompressedPageSize)-levelsSize, 0))
 		var err error
 		if data, err = s.decompress(*p.buf, data[levelsSize:]); err != nil {
 			return err
 		}
 		p.repLevels, p.defLevels = bytes.Clone(p.repLevels), bytes.Clone(p.defLevels)
-		s.put(compressed)
+		putBuffer(compressed)
 	} else {
 		p.buf, data = compressed, data[levelsSize:]
 	}

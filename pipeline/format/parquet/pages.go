@@ -1,6 +1,7 @@
 package parquet
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,12 +20,10 @@ type page struct {
 	columns.Page // without Index; only assembled nested values have Present
 	presence     presence
 
-	// The values are dictionary indexes, or 4-byte values, or else in Values.
-	isCoded bool
-	codes   codeRuns
-	dictLen int
-	widen   widener
-	narrow  []int32
+	// The values are indexes of dict, or 4-byte values, or else in Values.
+	dict   *dictionaryPage
+	codes  codeRuns
+	narrow narrowValues
 
 	buf  *[]byte // buffer that backs the values
 	tree *columns.Tree
@@ -48,14 +47,11 @@ type chunk struct {
 	mu       parallel.Mutex
 	work     *parallel.Task // of the last page, which any worker may be the first to need
 	pages    *pageReader
-	err      error           // why no more pages can be read
-	held     []*page         // pages that are still needed, in row order
-	rowsRead int             // number of rows read so far
-	dict     *columns.Values // the decoded dictionary page
-	entries  *columns.Dictionary
-	released []bool  // by part; it ends with the last part that has been released
-	dictBuf  *[]byte // buffer that backs dict
-	dictLen  int     // number of values in dict
+	err      error   // why no more pages can be read
+	held     []*page // pages that are still needed, in row order
+	rowsRead int     // number of rows read so far
+	dict     *dictionaryPage
+	released []bool // by part; it ends with the last part that has been released
 }
 
 // acquire returns the pages that contain the rows [from, to). They stay valid until release.
@@ -128,12 +124,6 @@ func (c *chunk) next() error {
 	return nil
 }
 
-func (c *chunk) setDictionary(raw *rawPage) (err error) {
-	c.dictLen, c.entries = int(raw.head.DictionaryPageHeader.V.NumValues), &columns.Dictionary{}
-	c.dict, c.dictBuf, err = c.decode(raw, pqformat.Plain, c.dictLen)
-	return err
-}
-
 // openParts returns the number of parts that have rows in [from, to) and have not been released.
 func (c *chunk) openParts(from, to int) (n int) {
 	for part := from / c.partRows; part <= (to-1)/c.partRows; part++ {
@@ -160,16 +150,16 @@ func (c *chunk) readValues(p *page, raw *rawPage, count int) (err error) {
 	if raw.head.Type == pqformat.DataPageV2 {
 		valueEncoding = raw.head.DataPageHeaderV2.V.Encoding
 	}
-	switch {
+	switch narrow := c.kind.narrowValues(raw.data, count); {
 	case valueEncoding == pqformat.RLEDictionary || valueEncoding == plainDictionary:
 		p.buf = raw.buf
 		err = c.readCodes(p, raw.data, count)
-	case valueEncoding == pqformat.Plain && c.kind.widen != nil && 4*count <= len(raw.data):
+	case valueEncoding == pqformat.Plain && narrow.isSet():
 		p.buf = raw.buf
-		p.widen, p.narrow = c.kind.widen, vector.Cast[int32](raw.data)
+		p.narrow = narrow
 	case valueEncoding == pqformat.RLE && c.typ.Kind() == parquet.Boolean:
 		p.Values, err = decodeBools(raw.data, count)
-		c.pages.put(raw.buf)
+		putBuffer(raw.buf)
 	default:
 		p.Values, p.buf, err = c.decode(raw, valueEncoding, count)
 	}
@@ -188,7 +178,7 @@ func (c *chunk) decode(raw *rawPage, valueEncoding pqformat.Encoding, count int)
 	}
 	enc, buf, dst := parquet.LookupEncoding(valueEncoding), raw.buf, raw.data
 	if !enc.CanDecodeInPlace() {
-		buf = c.pages.get(min(c.typ.EstimateDecodeSize(count, raw.data, enc), maxPage))
+		buf = getBuffer(min(c.typ.EstimateDecodeSize(count, raw.data, enc), maxPage))
 		dst = *buf
 	}
 	var offsets []uint32
@@ -206,7 +196,7 @@ func (c *chunk) decode(raw *rawPage, valueEncoding pqformat.Encoding, count int)
 		return nil, nil, err
 	}
 	if buf != raw.buf {
-		c.pages.put(raw.buf)
+		putBuffer(raw.buf)
 	}
 	v := c.kind.load(in, count)
 	if v.Len() < count {
@@ -216,18 +206,15 @@ func (c *chunk) decode(raw *rawPage, valueEncoding pqformat.Encoding, count int)
 }
 
 func (c *chunk) readCodes(p *page, data []byte, count int) error {
-	p.Values, p.Dictionary = c.dict, c.entries
-	p.isCoded, p.dictLen = true, c.dictLen
 	if count == 0 {
-		return p.codes.parse(nil, 0, 0)
+		p.dict = cmp.Or(c.dict, &dictionaryPage{})
+		return nil
 	}
 	if len(data) == 0 || c.dict == nil {
 		return errors.New("missing dictionary")
 	}
-	if err := p.codes.parse(data[1:], int(data[0]), count); err != nil {
-		return fmt.Errorf("dictionary indexes: %w", err)
-	}
-	return nil
+	p.dict = c.dict
+	return p.codes.reset(data[1:], int(data[0]), count)
 }
 
 // decodeBools decodes run-length encoded booleans, which are preceded by a 4-byte length.
@@ -255,18 +242,16 @@ func (c *chunk) release(from, to int) {
 		c.free(p)
 		return true
 	})
-	if len(c.held) == 0 && c.rowsRead >= c.rows {
-		if c.dictBuf != nil {
-			c.pages.put(c.dictBuf)
-		}
-		c.dict, c.dictBuf, c.entries = nil, nil, nil
+	if len(c.held) == 0 && c.rowsRead >= c.rows && c.dict != nil {
+		c.dict.free()
+		c.dict = nil
 	}
 }
 
 // free makes the memory of a page available for reuse.
 func (c *chunk) free(p *page) {
 	if p.buf != nil {
-		c.pages.put(p.buf)
+		putBuffer(p.buf)
 	}
 	if p.tree != nil {
 		select {
@@ -274,6 +259,7 @@ func (c *chunk) free(p *page) {
 		default:
 		}
 	}
-	*p = page{presence: presence{p.presence.words[:0], p.presence.ranks}, codes: codeRuns{runs: p.codes.runs}}
+	clear(p.codes.marks)
+	*p = page{presence: presence{p.presence.words[:0], p.presence.ranks}, codes: codeRuns{marks: p.codes.marks[:0]}}
 	idlePages.Put(p)
 }

@@ -2,8 +2,10 @@ package parquet
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // part is the rows [from, to) of a row group.
@@ -14,9 +16,18 @@ type part struct {
 	firstRow int64 // number of the part's first row in the file
 	freed    bool
 
+	*loadedPart // nil until load
+}
+
+// loadedPart is the memory of a part that is being read. It is reused, because a selective scan would otherwise spend
+// more time on allocating it than on decoding rows.
+type loadedPart struct {
+	rows     columns.Rows
 	fetched  [][]*columns.Page // by column
 	excerpts []*excerpt
 }
+
+var idleParts = sync.Pool{New: func() any { return &loadedPart{} }}
 
 func (p *part) columns() *columns.Part {
 	return &columns.Part{FirstRow: p.firstRow, Count: p.to - p.from, SharingPages: (p.g.rows - p.to + p.r.partRows - 1) / p.r.partRows, Load: p.load, Free: p.free}
@@ -25,8 +36,13 @@ func (p *part) columns() *columns.Part {
 // load acquires the pages of the columns that are not read late. Each part starts with a different column, so that
 // workers do not all wait for the same page at the same time.
 func (p *part) load() (*columns.Rows, error) {
-	rows := &columns.Rows{Columns: p.r.fields, FirstRow: p.firstRow, From: p.from, Pages: make([][]*columns.Page, len(p.g.chunks)), Fetch: p.fetch, Select: p.selectRows}
-	p.fetched = make([][]*columns.Page, len(p.g.chunks))
+	if p.loadedPart == nil {
+		p.loadedPart = idleParts.Get().(*loadedPart)
+	}
+	rows := &p.rows
+	rows.Reset(p.r.fields, p.firstRow, p.from)
+	rows.Fetch, rows.Select = p.fetch, p.selectRows
+	p.fetched = vector.Zeros(p.fetched, len(p.g.chunks))
 	for i, c := range p.r.columns {
 		if c.kind.constant != nil && !c.Unused {
 			rows.Pages[i] = []*columns.Page{c.kind.constant.Page(p.from, p.to)}
@@ -95,13 +111,23 @@ func (p *part) selectRows(column, base int, rows []int32, use func(*columns.Page
 	return nil
 }
 
+func (l *loadedPart) release() {
+	for _, e := range l.excerpts {
+		e.release()
+	}
+	l.excerpts = l.excerpts[:0]
+	l.rows.Reset(nil, 0, 0)
+	idleParts.Put(l)
+}
+
 func (p *part) free() {
 	if p.freed {
 		return
 	}
 	p.freed = true
-	for _, e := range p.excerpts {
-		e.release()
+	if p.loadedPart != nil {
+		p.loadedPart.release()
+		p.loadedPart = nil
 	}
 	for _, k := range p.r.used {
 		p.g.chunks[k].release(p.from, p.to)

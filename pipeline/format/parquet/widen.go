@@ -12,6 +12,23 @@ import (
 // widener converts values of 4 bytes to as many words.
 type widener func(dst []uint64, src []int32)
 
+// narrowValues are values of 4 bytes that are converted only when they are needed.
+type narrowValues struct {
+	values []int32
+	widen  widener
+}
+
+func (n narrowValues) isSet() bool { return n.widen != nil }
+
+// narrowValues returns count values in the plain encoding. The result is not set if they need another conversion, or if
+// data is too short.
+func (k *kind) narrowValues(data []byte, count int) narrowValues {
+	if k.widen == nil || count < 0 || 4*count > len(data) {
+		return narrowValues{}
+	}
+	return narrowValues{vector.Cast[int32](data)[:count], k.widen}
+}
+
 func widenedKind(k columns.Kind, widen widener) kind {
 	return kind{Kind: k, load: widen.load, widen: widen}
 }
