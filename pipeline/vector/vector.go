@@ -84,7 +84,7 @@ func Sized[T any](s []T, n int) []T {
 // fall to the workers that fill it.
 func Zeros[T any](s []T, n int) []T {
 	if cap(s) < n {
-		return make([]T, n)
+		return allocateUntouched[T](n, n)
 	}
 	clear(s[:n])
 	return s[:n]
