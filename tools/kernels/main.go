@@ -16,6 +16,7 @@ func main() {
 	widen()
 	maximum()
 	snappy()
+	snappyWords()
 	build.Generate()
 }
 

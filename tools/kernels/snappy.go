@@ -25,11 +25,6 @@ const (
 func snappy() {
 	begin("snappyAVX2", "func(dst, src []byte, d, s, dstLimit, srcLimit int, tables *[18][16]byte) (written, read int)")
 	start, tables := base("dst"), word("tables")
-	pointer := func(slice, index string) reg.Register {
-		r := word(index)
-		build.ADDQ(base(slice), r)
-		return r
-	}
 	out, in, outLimit, inLimit := pointer("dst", "d"), pointer("src", "s"), pointer("dst", "dstLimit"), pointer("src", "srcLimit")
 	tag, size, offset, from, x, y := build.GP64(), build.GP64(), build.GP64(), build.GP64(), build.GP64(), build.GP64()
 	block, recent, other := build.XMM(), build.XMM(), build.XMM()
@@ -90,9 +85,14 @@ func snappy() {
 	build.CMPQ(offset, operand.U32(17*16))
 	build.JB(operand.LabelRef("repeat"))
 	for i := 16; i < 64; i += 16 {
+		if i == 32 { // Each further load would wait for the stores before it.
+			build.CMPQ(size, operand.Imm(32))
+			build.JBE(operand.LabelRef("copied"))
+		}
 		build.VMOVDQU(operand.Mem{Base: from, Disp: i}, block)
 		build.VMOVDQU(block, operand.Mem{Base: out, Disp: i})
 	}
+	build.Label("copied")
 	build.ADDQ(size, out)
 	build.JMP(operand.LabelRef("reload"))
 
@@ -106,6 +106,91 @@ func snappy() {
 	build.JMP(operand.LabelRef("reload"))
 
 	build.Label("done")
+	returnPositions(out, start, in)
+}
+
+// snappyWords decodes pairs of a literal and a copy that have at most eight bytes together. A page of 64-bit numbers has
+// such a pair for nearly every value, and a few short copies without a literal. It stops at srcLimit, and at anything else.
+//
+// A pair is one load and one store of a word, so a later pair can load it without waiting for the cache.
+func snappyWords() {
+	begin("snappyWordsBMI2", "func(dst, src []byte, d, s, srcLimit int, tables *[18][16]byte) (written, read int)")
+	start, tables := base("dst"), word("tables")
+	out, in, inLimit := pointer("dst", "d"), pointer("src", "s"), pointer("src", "srcLimit")
+	size, bits, element, next, offset, x := build.GP64(), build.GP64(), build.GP64(), build.GP64(), build.GP64(), build.GP64()
+
+	build.Label("loop")
+	build.CMPQ(in, inLimit)
+	build.JAE(operand.LabelRef("done"))
+	build.MOVBQZX(operand.Mem{Base: in}, size)
+	build.TESTB(operand.Imm(0xf3), size.As8()) // A literal of one to four bytes has a tag of 0, 4, 8 or 12.
+	build.JNZ(operand.LabelRef("alone"))
+	build.LEAQ(at(size, size, 1), bits)
+	build.SHRXQ(bits, operand.Mem{Base: in, Disp: 2}, element)
+	build.ADDQ(operand.Imm(8), bits)
+	build.SHRQ(operand.Imm(2), size)
+	build.LEAQ(operand.Mem{Base: in, Disp: 3}, next)
+	build.ADDQ(size, next)
+
+	// size is one less than the literal's length, bits is that length in bits, and next is after the copy's tag.
+	build.Label("copy")
+	build.MOVBQZX(element.As8(), x)
+	build.MOVBQZX(at(tables, x, 8).Offset(elementLength), offset)
+	build.ADDQ(offset, size)
+	build.CMPQ(size, operand.Imm(8))
+	build.JAE(operand.LabelRef("split"))
+	build.MOVQ(element, offset)
+	build.SHRQ(operand.Imm(8), offset)
+	build.ANDL(at(tables, x, 8).Offset(elementMask), offset.As32())
+	build.MOVWQZX(at(tables, x, 8).Offset(elementOffset), x)
+	build.ADDQ(x, offset)
+	build.CMPQ(offset, operand.Imm(8))
+	build.JB(operand.LabelRef("done"))
+	build.ANDQ(operand.Imm(3), element) // the size of the copy's operand
+	build.JZ(operand.LabelRef("done"))
+	build.MOVQ(out, x)
+	build.SUBQ(offset, x)
+	build.CMPQ(x, start)
+	build.JL(operand.LabelRef("done"))
+
+	// The literal replaces the first bytes of the word that the copy ends.
+	build.MOVQ(operand.I32(-1), offset)
+	build.SHLXQ(bits, offset, offset)
+	build.BZHIQ(bits, operand.Mem{Base: in, Disp: 1}, bits)
+	build.ANDQ(operand.Mem{Base: x}, offset)
+	build.ORQ(bits, offset)
+	build.MOVQ(offset, operand.Mem{Base: out})
+	build.LEAQ(at(out, size, 1).Offset(1), out)
+	build.LEAQ(at(next, element, 1), in)
+	build.JMP(operand.LabelRef("loop"))
+
+	build.Label("split") // The literal goes first.
+	build.SHRQ(operand.Imm(3), bits)
+	build.JZ(operand.LabelRef("done"))
+	build.MOVQ(operand.Mem{Base: in, Disp: 1}, x)
+	build.MOVQ(x, operand.Mem{Base: out})
+	build.ADDQ(bits, out)
+	build.LEAQ(at(in, bits, 1).Offset(1), in)
+
+	build.Label("alone")
+	build.MOVQ(operand.Mem{Base: in}, element)
+	build.MOVQ(operand.I32(-1), size)
+	build.XORQ(bits, bits)
+	build.LEAQ(operand.Mem{Base: in, Disp: 1}, next)
+	build.JMP(operand.LabelRef("copy"))
+
+	build.Label("done")
+	returnPositions(out, start, in)
+}
+
+// pointer returns the address of an element of a slice of bytes.
+func pointer(slice, index string) reg.Register {
+	r := word(index)
+	build.ADDQ(base(slice), r)
+	return r
+}
+
+func returnPositions(out, start, in reg.Register) {
 	build.SUBQ(start, out)
 	build.SUBQ(base("src"), in)
 	build.Store(out, build.Return("written"))

@@ -19,3 +19,6 @@ func maxCodesAVX2(lanes *[8]uint32, codes []int32)
 
 //go:noescape
 func snappyAVX2(dst []byte, src []byte, d int, s int, dstLimit int, srcLimit int, tables *[18][16]byte) (written int, read int)
+
+//go:noescape
+func snappyWordsBMI2(dst []byte, src []byte, d int, s int, srcLimit int, tables *[18][16]byte) (written int, read int)

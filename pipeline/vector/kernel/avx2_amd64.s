@@ -222,12 +222,16 @@ long:
 	JB      repeat
 	VMOVDQU 16(R11), X0
 	VMOVDQU X0, 16(DX)
+	CMPQ    R9, $0x20
+	JBE     copied
 	VMOVDQU 32(R11), X0
 	VMOVDQU X0, 32(DX)
 	VMOVDQU 48(R11), X0
 	VMOVDQU X0, 48(DX)
-	ADDQ    R9, DX
-	JMP     reload
+
+copied:
+	ADDQ R9, DX
+	JMP  reload
 
 repeat:
 	VMOVDQU 576(CX)(R10*1), X2
@@ -246,4 +250,84 @@ done:
 	SUBQ AX, BX
 	MOVQ DX, written+88(FP)
 	MOVQ BX, read+96(FP)
+	RET
+
+// func snappyWordsBMI2(dst []byte, src []byte, d int, s int, srcLimit int, tables *[18][16]byte) (written int, read int)
+// Requires: BMI2
+TEXT ·snappyWordsBMI2(SB), NOSPLIT, $0-96
+	MOVQ dst_base+0(FP), AX
+	MOVQ tables+72(FP), CX
+	MOVQ d+48(FP), DX
+	MOVQ dst_base+0(FP), BX
+	ADDQ BX, DX
+	MOVQ s+56(FP), BX
+	MOVQ src_base+24(FP), SI
+	ADDQ SI, BX
+	MOVQ srcLimit+64(FP), SI
+	MOVQ src_base+24(FP), DI
+	ADDQ DI, SI
+
+loop:
+	CMPQ    BX, SI
+	JAE     done
+	MOVBQZX (BX), DI
+	TESTB   $0xf3, DI
+	JNZ     alone
+	LEAQ    (DI)(DI*1), R8
+	SHRXQ   R8, 2(BX), R9
+	ADDQ    $0x08, R8
+	SHRQ    $0x02, DI
+	LEAQ    3(BX), R10
+	ADDQ    DI, R10
+
+copy:
+	MOVBQZX R9, R12
+	MOVBQZX 912(CX)(R12*8), R11
+	ADDQ    R11, DI
+	CMPQ    DI, $0x08
+	JAE     split
+	MOVQ    R9, R11
+	SHRQ    $0x08, R11
+	ANDL    916(CX)(R12*8), R11
+	MOVWQZX 914(CX)(R12*8), R12
+	ADDQ    R12, R11
+	CMPQ    R11, $0x08
+	JB      done
+	ANDQ    $0x03, R9
+	JZ      done
+	MOVQ    DX, R12
+	SUBQ    R11, R12
+	CMPQ    R12, AX
+	JL      done
+	MOVQ    $-1, R11
+	SHLXQ   R8, R11, R11
+	BZHIQ   R8, 1(BX), R8
+	ANDQ    (R12), R11
+	ORQ     R8, R11
+	MOVQ    R11, (DX)
+	LEAQ    1(DX)(DI*1), DX
+	LEAQ    (R10)(R9*1), BX
+	JMP     loop
+
+split:
+	SHRQ $0x03, R8
+	JZ   done
+	MOVQ 1(BX), R12
+	MOVQ R12, (DX)
+	ADDQ R8, DX
+	LEAQ 1(BX)(R8*1), BX
+
+alone:
+	MOVQ (BX), R9
+	MOVQ $-1, DI
+	XORQ R8, R8
+	LEAQ 1(BX), R10
+	JMP  copy
+
+done:
+	SUBQ AX, DX
+	MOVQ src_base+24(FP), AX
+	SUBQ AX, BX
+	MOVQ DX, written+80(FP)
+	MOVQ BX, read+88(FP)
 	RET

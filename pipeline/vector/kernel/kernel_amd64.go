@@ -14,7 +14,7 @@ var (
 )
 
 func init() {
-	if !cpu.X86.HasAVX2 || !cpu.X86.HasPOPCNT {
+	if !cpu.X86.HasAVX2 || !cpu.X86.HasPOPCNT || !cpu.X86.HasBMI2 {
 		return
 	}
 	for mask := range spreadLanes {

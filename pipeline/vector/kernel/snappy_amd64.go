@@ -53,14 +53,30 @@ func (t *snappyTables) fill() {
 	}
 }
 
+// If the loop for words stops within minWordRun bytes, the general loop decodes more and more bytes before the next try.
+const (
+	minWordRun = 256
+	maxBackoff = 16 << 10
+)
+
 // snappyBlocks leaves anything that it cannot decode to the library, which then reports the error.
 func snappyBlocks(dst, src []byte) error {
 	const margin = 80 // The assembly reads and writes whole blocks.
 	size, s := binary.Uvarint(src)
 	d, ok := 0, s > 0 && s <= binary.MaxVarintLen32 && size == uint64(len(dst))
-	for ok && s < len(src) {
-		if d >= farDistance && d < len(dst)-margin && s < len(src)-margin {
-			d, s = snappyAVX2(dst, src, d, s, len(dst)-margin, len(src)-margin, &snappyTable.fromRecent)
+	dstLimit, srcLimit := len(dst)-margin, len(src)-margin
+	for backoff := 1; ok && s < len(src); {
+		if d >= farDistance && d < dstLimit && s < srcLimit {
+			before := d
+			// The loop writes at most four times as many bytes as it reads.
+			d, s = snappyWordsBMI2(dst, src, d, s, min(srcLimit, s+(dstLimit-d)/4), &snappyTable.fromRecent)
+			if backoff = min(2*backoff, maxBackoff); d-before >= minWordRun {
+				backoff = 1
+			}
+			end := min(d+backoff, dstLimit)
+			if d, s = snappyAVX2(dst, src, d, s, end, srcLimit, &snappyTable.fromRecent); d >= end {
+				continue
+			}
 		}
 		d, s, ok = snappyElement(dst, src, d, s)
 	}
