@@ -175,6 +175,12 @@ func keepBackslashes(src string) string {
 // UnquotedColumn returns the name of a column that needs backquotes but appears in the expression without them, or
 // "" if there is none. Missing backquotes change the meaning: for example, list-rebate is parsed as a subtraction.
 func UnquotedColumn(src string, fields []plan.Field) string {
+	var quoted []string
+	for _, f := range fields {
+		if !isIdentifier(f.Name) && !isBareName(f.Name) && strings.ContainsFunc(f.Name, unicode.IsLetter) {
+			quoted = append(quoted, f.Name)
+		}
+	}
 	code := []rune(plainQuotes(src))
 	for i := 0; i < len(code); i++ {
 		if c := code[i]; c == '"' || c == '\'' || c == '`' {
@@ -184,13 +190,10 @@ func UnquotedColumn(src string, fields []plan.Field) string {
 		if i > 0 && isWordChar(code[i-1]) {
 			continue
 		}
-		for _, f := range fields {
-			if isIdentifier(f.Name) || isBareName(f.Name) || !strings.ContainsFunc(f.Name, unicode.IsLetter) {
-				continue
-			}
-			name := []rune(f.Name)
+		for _, column := range quoted {
+			name := []rune(column)
 			if end := i + len(name); end <= len(code) && slices.Equal(code[i:end], name) && (end == len(code) || !isWordChar(code[end])) {
-				return f.Name
+				return column
 			}
 		}
 	}

@@ -110,8 +110,9 @@ func ParseFooter[T any](f *Footer, parse func() (T, error)) (T, error) {
 
 // SourceOf returns the Source for source block b of plan p.
 func SourceOf(p *plan.Plan, b *plan.Block) *Source {
-	s := &Source{ReadOptions: b.FileOptions()}
-	for _, f := range p.Schemas[b.Out].Fields {
+	fields := p.Schemas[b.Out].Fields
+	s := &Source{ReadOptions: b.FileOptions(), Columns: slices.Grow([]Column(nil), len(fields))}
+	for _, f := range fields {
 		c := Column{Name: f.Name, Text: f.Type == "string", Null: f.Nullable, Optional: f.Nullable && !s.ReadOptions.RequiresColumns || f.Optional, Field: f}
 		c.Declared = s.ReadOptions.Types[f.Name] != ""
 		switch {

@@ -16,15 +16,23 @@ import (
 
 // Test compiles a condition.
 func (c *Compiler) Test(n *expr.Node) Test {
-	if c.inDictionaryTest {
-		return c.test(n)
-	}
-	name, ok := onlyField(n, "")
-	if !ok || name == "" {
+	name := c.dictionaryField(n)
+	if name == "" {
 		return c.test(n)
 	}
 	inner := Compiler{Fields: c.Fields, Param: c.Param, inDictionaryTest: true}
 	return testByDictionary(plan.FieldIndex(c.Fields, name), inner.test(n))
+}
+
+// dictionaryField returns the column whose dictionary can answer a condition, or "".
+func (c *Compiler) dictionaryField(n *expr.Node) string {
+	if c.inDictionaryTest {
+		return ""
+	}
+	if name, ok := onlyField(n, ""); ok {
+		return name
+	}
+	return ""
 }
 
 func (c *Compiler) test(n *expr.Node) Test {
@@ -55,7 +63,7 @@ func (c *Compiler) test(n *expr.Node) Test {
 			return b(s, rows)
 		}
 	case expr.OpOr:
-		return anyOf([]Test{c.Test(n.Args[0]), c.Test(n.Args[1])})
+		return anyOf(c.appendAlternatives(nil, n))
 	case expr.OpIn:
 		return c.in(n)
 	case expr.OpIsNull:
@@ -85,6 +93,19 @@ func (c *Compiler) test(n *expr.Node) Test {
 		out = selectRange(out, a(s, rows).N, rows, 1, 1)
 		return out
 	}
+}
+
+// appendAlternatives compiles the operands of a chain of ors, because each level of anyOf takes a pass over the rows. A part
+// that reads only one column stays whole, so that a dictionary answers it.
+func (c *Compiler) appendAlternatives(tests []Test, or *expr.Node) []Test {
+	for _, operand := range or.Args {
+		if operand.Op == expr.OpOr && c.dictionaryField(operand) == "" {
+			tests = c.appendAlternatives(tests, operand)
+		} else {
+			tests = append(tests, c.Test(operand))
+		}
+	}
+	return tests
 }
 
 // notNull guards each comparison of a nullable column, so it takes one pass instead of the two of a negation.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
@@ -49,6 +48,13 @@ type chunkMetadata struct {
 // bounds, it is assumed to have counted nulls too.
 func (c *chunkMetadata) hasNulls() bool { return c.nulls > 0 || c.minimum == nil }
 
+// A query opens a file for its schema, for its statistics and for its rows. The files of a source nearly always have the
+// same schema.
+var (
+	recentFooters recent[metadata]
+	recentSchemas recent[schema]
+)
+
 // open reads the file's footer, which describes its contents.
 func open(in io.ReaderAt, size int64) (m *metadata, err error) {
 	data, err := readFooter(in, size)
@@ -60,8 +66,8 @@ func open(in io.ReaderAt, size int64) (m *metadata, err error) {
 			m, err = nil, corruptError("file footer", fmt.Errorf("%v", p))
 		}
 	}()
-	m = &metadata{}
-	if err := m.decode(&compactReader{data: data, typ: thrift.STRUCT}); err != nil {
+	m, err = recentFooters.decode(data, func(m *metadata) error { return m.decode(&compactReader{data: data, typ: thrift.STRUCT}) })
+	if err != nil {
 		return nil, corruptError("file footer", err)
 	}
 	return m, nil
@@ -99,7 +105,8 @@ func (m *metadata) decode(r *compactReader) (err error) {
 		switch start := r.pos; id {
 		case 2:
 			r.skip(0)
-			if m.schema, err = decodeSchema(r.data[start:r.pos]); err != nil {
+			encoded := bytes.Clone(r.data[start:r.pos]) // A schema outlives its footer.
+			if m.schema, err = recentSchemas.decode(encoded, func(s *schema) error { return s.decode(encoded) }); err != nil {
 				return err
 			}
 		case 4:
@@ -238,33 +245,26 @@ func (c *chunkMetadata) decodeStatistics(r *compactReader) {
 
 // schema is the immutable column tree of a file.
 type schema struct {
-	encoded string
-	root    *parquet.Column
-	leaves  int
+	root   *parquet.Column
+	leaves int
 }
 
-// idleSchemas holds recently decoded schemas, because the files of a source nearly always have the same one.
-var idleSchemas sync.Pool
-
-// decodeSchema decodes a list of schema elements. parquet-go builds a column tree only for a file, so the list is
+// decode decodes a list of schema elements. parquet-go builds a column tree only for a file, so the list is
 // wrapped in a file without rows.
-func decodeSchema(encoded []byte) (*schema, error) {
-	s, _ := idleSchemas.Get().(*schema)
-	if s == nil || s.encoded != string(encoded) {
-		const (
-			before = "\x15\x02\x19"         // version 1, and the header of the schema field
-			after  = "\x16\x00\x19\x0c\x00" // 0 rows, no row groups, and the end of the struct
-		)
-		footer := before + string(encoded) + after
-		file := append(binary.LittleEndian.AppendUint32([]byte(Magic+footer), uint32(len(footer))), Magic...)
-		f, err := parquet.OpenFile(bytes.NewReader(file), int64(len(file)), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
-		if err != nil {
-			return nil, err
-		}
-		s = &schema{string(encoded), f.Root(), countLeaves(f.Root())}
+func (s *schema) decode(encoded []byte) error {
+	const (
+		before = "\x15\x02\x19"         // version 1, and the header of the schema field
+		after  = "\x16\x00\x19\x0c\x00" // 0 rows, no row groups, and the end of the struct
+	)
+	footer := before + string(encoded) + after
+	file := append(binary.LittleEndian.AppendUint32([]byte(Magic+footer), uint32(len(footer))), Magic...)
+	f, err := parquet.OpenFile(bytes.NewReader(file), int64(len(file)), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+	if err != nil {
+		return err
 	}
-	idleSchemas.Put(s)
-	return s, nil
+	s.root = f.Root()
+	s.leaves = countLeaves(s.root)
+	return nil
 }
 
 func countLeaves(c *parquet.Column) (n int) {

@@ -199,7 +199,9 @@ func (g *Grouping) intSum(x int) int {
 	// Terms of one word cannot make a sum wrap. A computed decimal may have two words, whatever its type.
 	n := g.args[x].node
 	mayWrap := n.Kind == expr.Decimal && (n.Op != expr.OpField || plan.IsWide(n.PlanType()))
-	return g.state("sum", func() aggState { return &intSum{savesWraps: mayWrap && !g.checkpointed} }, x)
+	return g.state("sum", func() aggState {
+		return &intSum{savesWraps: mayWrap && !g.checkpointed, isConditional: n.Op == expr.OpIf}
+	}, x)
 }
 
 func (g *Grouping) floatSum(x int) int {

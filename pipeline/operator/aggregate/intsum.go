@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/pipeline/vector/kernel"
 )
 
 // intSum sums integers in two 64-bit words, and counts how often each sum has wrapped around. A partial sum may
@@ -16,6 +17,11 @@ type intSum struct {
 	// as null, and that sum stays too large whatever is added to it.
 	savesWraps bool
 	saved      vector.Vector
+
+	// isConditional means that most terms may be zero or null, as in sum(CASE WHEN … THEN x END).
+	isConditional bool
+	rows, targets []int32
+	terms         []int64
 }
 
 // unknownWraps stands for the wraps of a sum that was saved as null. No number of terms can cancel it.
@@ -35,6 +41,8 @@ func (s *intSum) add(groups []int32, args []*vector.Vector, _ int64) {
 		if total, ok := smallTotal(values); ok {
 			targets, values = groups[:1], []int64{total}
 		}
+	} else if s.isConditional {
+		targets, values = s.withoutZeros(groups, values)
 	}
 	for i, g := range targets {
 		before, x := sums[g], values[i]
@@ -49,6 +57,18 @@ func (s *intSum) add(groups []int32, args []*vector.Vector, _ int64) {
 			s.carry(groups[i], hi)
 		}
 	}
+}
+
+// withoutZeros removes the terms that are zero, if most are. Adjacent rows are often of one group, and each addition then
+// has to wait for the one before.
+func (s *intSum) withoutZeros(groups []int32, terms []int64) ([]int32, []int64) {
+	s.rows = kernel.SelectRange(vector.Sized(s.rows, len(terms)), terms, 1, -1)
+	if 2*len(s.rows) > len(terms) {
+		return groups, terms
+	}
+	s.targets = vector.Gather(s.targets, groups, s.rows)
+	s.terms = vector.Gather(s.terms, terms, s.rows)
+	return s.targets, s.terms
 }
 
 // smallTotal adds values in registers. It fails unless they are too small to overflow.

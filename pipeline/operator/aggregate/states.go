@@ -45,7 +45,18 @@ func (c *count) add(groups []int32, args []*vector.Vector, _ int64) {
 		}
 		return
 	}
-	for i, null := range args[0].Null {
+	nulls := args[0].Null
+	for _, block := range vector.Cast[uint64](nulls) {
+		const eightNulls = 0x0101010101010101
+		if block != eightNulls {
+			for _, g := range groups[:8] {
+				counts[g] += int64(^block & 1)
+				block >>= 8
+			}
+		}
+		groups, nulls = groups[8:], nulls[8:]
+	}
+	for i, null := range nulls {
 		counts[groups[i]] += int64(vector.Bit(!null))
 	}
 }

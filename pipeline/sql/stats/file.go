@@ -32,7 +32,7 @@ var errOnlyFooter = errors.New("only the footer was sampled")
 type file struct {
 	source *Source
 	path   string
-	footer format.Footer
+	opened *format.Source      // see columnSource
 	listed *connector.DataFile // set for a table
 	kept   *connect.KeptFile   // set for another source of a connector
 }
@@ -112,19 +112,28 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// readColumns calls use with a reader of a columnar file, which omits the row groups for which skip returns true.
-func (f *file) readColumns(used []bool, skip func(*vector.Bounds) bool, use func(format.ColumnReader) error) error {
-	s, columnar := f.source, f.format().Columns
+// columnSource returns the description with which a columnar file is opened. Only one reader may use it at a time.
+func (f *file) columnSource() *format.Source {
+	if f.opened != nil {
+		return f.opened
+	}
+	s := f.source
 	src := format.SourceOf(s.plan, &s.plan.Blocks[0])
 	switch {
 	case f.listed != nil:
-		src = src.ForTableFile(s.listing.Table, f.listed)
+		f.opened = src.ForTableFile(s.listing.Table, f.listed)
 	case f.kept != nil:
-		src = src.ForFile(f.path)
+		f.opened = src.ForFile(f.path)
 	default:
-		src = src.ForFile(files.RelativeTo(s.dir, f.path))
+		f.opened = src.ForFile(files.RelativeTo(s.dir, f.path))
 	}
-	src.Footer = &f.footer
+	f.opened.Footer = &format.Footer{}
+	return f.opened
+}
+
+// readColumns calls use with a reader of a columnar file, which omits the row groups for which skip returns true.
+func (f *file) readColumns(used []bool, skip func(*vector.Bounds) bool, use func(format.ColumnReader) error) error {
+	columnar, src := f.format().Columns, f.columnSource()
 	for i := range src.Columns {
 		src.Columns[i].Unused = !used[i]
 	}
