@@ -9,6 +9,8 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/heap/pages"
 )
 
 // Floor lets the process accumulate the given number of extra bytes of garbage between collections, until release is
@@ -24,12 +26,13 @@ func Floor(bytes int) (release func()) {
 }
 
 // Postpone delays the next collection until the heap reaches about 30 MB. A short run would otherwise collect five
-// times while growing to that size, and free little. Only the first call has an effect.
+// times while growing to that size, and free little. It also moves the heap to huge pages. Only the first call has an effect.
 var Postpone = sync.OnceFunc(func() {
 	// Turning the collector off waits for a cycle in progress. That cycle would count the run's first buffers as live, and
 	// the percentage would then multiply them.
 	usual := debug.SetGCPercent(-1)
-	debug.SetGCPercent(700)
+	debug.SetGCPercent(800)
+	pages.StartOnHuge()
 	runtime.AddCleanup(new(*int), func(percent int) { debug.SetGCPercent(percent) }, usual)
 })
 
