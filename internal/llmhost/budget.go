@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/runink/runink/internal/errs"
 )
@@ -22,11 +23,13 @@ type Amount struct {
 	Unit string `json:"unit"` // Tokens, or a currency such as USD
 }
 
-var amountRE = regexp.MustCompile(`^(\d{1,15}) tokens$|^(\d{1,9})(?:\.(\d{1,9}))? ([A-Z]{3})$`)
+var amountRE = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\d{1,15}) tokens$|^(\d{1,9})(?:\.(\d{1,9}))? ([A-Z]{3})$`)
+})
 
 // ParseAmount parses a string such as "200000 tokens" or "0.15 USD".
 func ParseAmount(text string) (Amount, error) {
-	m := amountRE.FindStringSubmatch(text)
+	m := amountRE().FindStringSubmatch(text)
 	if m == nil {
 		return Amount{}, fmt.Errorf(`%q is not an amount such as "5 USD" or "200000 tokens"`, text)
 	}
@@ -63,7 +66,7 @@ type Price struct {
 	Currency string `json:"currency"`
 }
 
-var priceRE = regexp.MustCompile(`^(\S+)=([\d.]+)/([\d.]+) ([A-Z]{3})$`)
+var priceRE = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\S+)=([\d.]+)/([\d.]+) ([A-Z]{3})$`) })
 
 // ParsePrices parses strings of the form "MODEL=INPUT/OUTPUT CURRENCY" and returns the prices keyed by model.
 func ParsePrices(texts []string) (map[string]Price, error) {
@@ -71,7 +74,7 @@ func ParsePrices(texts []string) (map[string]Price, error) {
 	for _, text := range texts {
 		invalidErr := errs.E(errs.Invalid, "", "invalid price %q", text).
 			WithHint(`specify the cost per million input and output tokens, as in "gpt-4o-mini=0.15/0.60 USD"`)
-		m := priceRE.FindStringSubmatch(strings.TrimSpace(text))
+		m := priceRE().FindStringSubmatch(strings.TrimSpace(text))
 		if m == nil {
 			return nil, invalidErr
 		}

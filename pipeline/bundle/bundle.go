@@ -30,6 +30,7 @@ import (
 	"regexp"
 	"sort"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -62,8 +63,10 @@ func ConnectorFile(goos, goarch, scheme string) string {
 }
 
 var (
-	programName   = regexp.MustCompile(`^bin/([a-z0-9]+)-([a-z0-9]+)/main\.zst$`)
-	connectorName = regexp.MustCompile(`^connect/([a-z0-9]+)-([a-z0-9]+)/([a-z][a-z0-9+-]*)\.zst$`)
+	programName   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^bin/([a-z0-9]+)-([a-z0-9]+)/main\.zst$`) })
+	connectorName = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^connect/([a-z0-9]+)-([a-z0-9]+)/([a-z][a-z0-9+-]*)\.zst$`)
+	})
 )
 
 // Program is an executable in a bundle, in the form that Compress writes.
@@ -244,7 +247,7 @@ func checkEntry(name string, size int64) error {
 		limit = MaxPlan
 	case name == SBOMFile:
 		limit = MaxSBOM
-	case programName.MatchString(name), connectorName.MatchString(name):
+	case programName().MatchString(name), connectorName().MatchString(name):
 		limit = MaxProgram
 	case strings.HasPrefix(name, filePrefix):
 		limit = MaxFiles

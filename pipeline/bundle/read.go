@@ -104,7 +104,7 @@ type callbackError struct{ error }
 func (e *callbackError) Unwrap() error { return e.error }
 
 func (b *Bundle) readEntry(h *tar.Header, tr io.Reader, tw *tar.Writer, visit func(Program, io.Reader) error) error {
-	m := programName.FindStringSubmatch(h.Name)
+	m := programName().FindStringSubmatch(h.Name)
 	if err := tw.WriteHeader(header(h.Name, h.Size)); err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (b *Bundle) readEntry(h *tar.Header, tr io.Reader, tw *tar.Writer, visit fu
 		_, err := io.Copy(io.Discard, content)
 		return err
 	}
-	if c := connectorName.FindStringSubmatch(h.Name); c != nil {
+	if c := connectorName().FindStringSubmatch(h.Name); c != nil {
 		b.Connectors = append(b.Connectors, Program{OS: c[1], Arch: c[2], Scheme: c[3], Size: h.Size})
 		_, err := io.Copy(io.Discard, content)
 		return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -95,7 +96,7 @@ func Export(d Dataset, version int, pipelineType func(typ string) string) ([]byt
 	return b.Bytes(), nil
 }
 
-var integerType = regexp.MustCompile(`^u?int(8|16|32|64)?$`)
+var integerType = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^u?int(8|16|32|64)?$`) })
 
 func (e *exportedElement) setType(f *plan.Field, typ string) {
 	e.Options = map[string]any{}
@@ -106,7 +107,7 @@ func (e *exportedElement) setType(f *plan.Field, typ string) {
 		e.LogicalType, e.Items = "array", &exportedElement{LogicalType: logicalTypeOf(elem)}
 	case exact:
 		e.LogicalType, e.PhysicalType = "number", fmt.Sprintf("decimal(%d,%d)", (&plan.Field{Type: typ, Stored: f.Stored}).Digits(), scale)
-	case logicalTypeOf(typ) != "integer" || integerType.MatchString(typ):
+	case logicalTypeOf(typ) != "integer" || integerType().MatchString(typ):
 		e.LogicalType = logicalTypeOf(typ)
 	default:
 		e.PhysicalType = f.Type

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"go.yaml.in/yaml/v3"
 
@@ -152,11 +153,13 @@ var logicalTypes = map[string]plan.Field{
 }
 
 // decimalType matches the physical types that mark a number as exact.
-var decimalType = regexp.MustCompile(`(?i)^(?:decimal|numeric)\(\s*(\d+)\s*,\s*(\d+)\s*\)$`)
+var decimalType = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)^(?:decimal|numeric)\(\s*(\d+)\s*,\s*(\d+)\s*\)$`)
+})
 
 // precision returns the arguments of an exact number's physical type. digits is -1 if they are too large to parse.
 func (p *property) precision() (digits, scale int, isDecimal bool) {
-	m := decimalType.FindStringSubmatch(p.PhysicalType)
+	m := decimalType().FindStringSubmatch(p.PhysicalType)
 	if m == nil || p.LogicalType != "number" {
 		return 0, 0, false
 	}

@@ -71,7 +71,7 @@ func castLiteral(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 	switch {
 	case to == types.Text:
 		return s.As(to)
-	case to.IsNumber() && !notFinite.MatchString(text) && !strings.ContainsAny(text, "xXbB"):
+	case to.IsNumber() && !notFinite().MatchString(text) && !strings.ContainsAny(text, "xXbB"):
 		number := numberLiteral(text, s.At)
 		isNegativeZero := strings.HasPrefix(text, "-") && strings.Trim(text, "-0.") == ""
 		if to.IsExact() && !number.Type.IsExact() || to == types.Float64 && isNegativeZero {

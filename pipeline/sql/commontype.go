@@ -24,7 +24,7 @@ func adapt(s, other *logical.Expr) *logical.Expr {
 		return s.As(to)
 	case logical.IsText(to):
 		return s
-	case to.IsNumber() && notFinite.MatchString(s.Literal):
+	case to.IsNumber() && notFinite().MatchString(s.Literal):
 		return cast(s.At, s, types.Float64)
 	case to.IsNumber():
 		return numberLiteral(strings.TrimSpace(s.Literal), s.At)

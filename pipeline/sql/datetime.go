@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
@@ -90,7 +91,7 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	case (name == "century" || name == "millennium") && n == 1 && args[0].Type.HasDate():
 		afterYear0 := call(at, name, args...)
 		return corrected(call(at, "$signed_"+name, args...), afterYear0, "")
-	case name == "to_char" && n == 2 && withLogicalType(args[0]).Type == types.Time && !datePatterns.MatchString(args[1].Literal) && args[1].Op == logical.OpText:
+	case name == "to_char" && n == 2 && withLogicalType(args[0]).Type == types.Time && !datePatterns().MatchString(args[1].Literal) && args[1].Op == logical.OpText:
 		return call(at, name, call(at, "+", zero(types.Date, at), args[0]), args[1])
 	case name == "date_diff" && n == 3:
 		return boundariesBetween(at, args[0], args[1], args[2])
@@ -121,7 +122,7 @@ func dateOfText(at offset, s *logical.Expr) *logical.Expr {
 	return corrected(callAs(at, "$to_date", types.Date, s), conversion(at, s, types.Date), "")
 }
 
-var datePatterns = regexp.MustCompile(`(?i)[ydqw]|mm|mon`)
+var datePatterns = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)[ydqw]|mm|mon`) })
 
 func withUnitOf(source, timestamp *logical.Expr) *logical.Expr {
 	t := timestamp.Type

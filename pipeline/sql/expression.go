@@ -79,7 +79,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	switch n := node.(type) {
 
 	case *syntax.Literal:
-		if e.ExactTypes && n.Kind == syntax.Number && longInteger.MatchString(n.Text) {
+		if e.ExactTypes && n.Kind == syntax.Number && longInteger().MatchString(n.Text) {
 			refuse(at, "add e0 to make it a float", "an integer with more than %d digits", types.MaxDigits)
 		}
 		if e.Postgres && n.Kind == syntax.Number {

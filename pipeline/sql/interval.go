@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
@@ -17,8 +18,10 @@ import (
 )
 
 var (
-	hasFraction   = regexp.MustCompile(`\.\d*[1-9]|:`)
-	wholeWeeks    = regexp.MustCompile(`(?i)^(\s*[-+]?(\d+(\.0+)?\s*w(eek)?s?|0+\s*[a-z]+))+\s*$`)
+	hasFraction = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\.\d*[1-9]|:`) })
+	wholeWeeks  = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?i)^(\s*[-+]?(\d+(\.0+)?\s*w(eek)?s?|0+\s*[a-z]+))+\s*$`)
+	})
 	intervalUnits = map[string]logical.Interval{
 		"year": {Months: 12}, "quarter": {Months: 3}, "month": {Months: 1}, "week": {Rest: plan.Week}, "day": {Rest: 24 * time.Hour},
 		"hour": {Rest: time.Hour}, "minute": {Rest: time.Minute}, "second": {Rest: time.Second},
@@ -39,7 +42,7 @@ func parseInterval(text string) (logical.Interval, bool) {
 	if !ok {
 		return logical.Interval{}, false
 	}
-	return logical.Interval{Months: int64(s.Months), Rest: rest, IsWeeks: wholeWeeks.MatchString(text)}, true
+	return logical.Interval{Months: int64(s.Months), Rest: rest, IsWeeks: wholeWeeks().MatchString(text)}, true
 }
 
 // intervalLiteral returns the value of n if it is an INTERVAL literal that plan version 4 can express.
@@ -223,7 +226,7 @@ func intervalText(n syntax.Expr) string {
 	if !ok {
 		return ""
 	}
-	if len(c.Type.Modifiers) > 0 || strings.Contains(c.Type.Unit, " ") || c.Type.Unit != "" && hasFraction.MatchString(text) {
+	if len(c.Type.Modifiers) > 0 || strings.Contains(c.Type.Unit, " ") || c.Type.Unit != "" && hasFraction().MatchString(text) {
 		refuse(c.Type.Pos(), intervalHint, "this form of INTERVAL")
 	}
 	return text + c.Type.Unit

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
@@ -161,14 +162,14 @@ func (l *lowerer) define(s *stream, c *logical.Column, text string) {
 }
 
 // quotedOrNumbered matches the names, the types and the references in an expr.TypedTree.
-var quotedOrNumbered = regexp.MustCompile(expr.TypedTree + `|"(?:[^"\\]|\\.)*"|\[\d+\]`)
+var quotedOrNumbered = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr.TypedTree + `|"(?:[^"\\]|\\.)*"|\[\d+\]`) })
 
 // withoutCalls reduces a stored tree to the columns and numbers that the user has written. Any other text stays as it is.
 func withoutCalls(text string) string {
 	if !strings.Contains(text, expr.TypedTree) {
 		return text
 	}
-	return quotedOrNumbered.ReplaceAllString(text, "")
+	return quotedOrNumbered().ReplaceAllString(text, "")
 }
 
 func (l *lowerer) derive(in stream, columns []*logical.Column, values []*logical.Expr) stream {

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -131,7 +132,7 @@ func (e *exprBinder) postgresCast(n *syntax.Cast, s *logical.Expr, to types.Type
 		return retyped(s, to)
 	case to == types.Int64 && s.Op == logical.OpText && !n.Try: // It would become a number, which is as narrow as its value.
 		return retyped(e.checkedCast(s, to), to)
-	case s.Op == logical.OpText && to.Kind == types.TimestampKind && !hasNanoseconds.MatchString(s.Literal): // It stays visible to the optimizer.
+	case s.Op == logical.OpText && to.Kind == types.TimestampKind && !hasNanoseconds().MatchString(s.Literal): // It stays visible to the optimizer.
 		return nil
 	case s.Type == types.Text && hasOwnParser, s.Type.Kind == types.FloatKind && to.Kind == types.DecimalKind:
 		if n.Try {
@@ -142,7 +143,7 @@ func (e *exprBinder) postgresCast(n *syntax.Cast, s *logical.Expr, to types.Type
 	return nil
 }
 
-var hasNanoseconds = regexp.MustCompile(`\.\d{7}`)
+var hasNanoseconds = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\.\d{7}`) })
 
 // withinLength cuts a text to the length of VARCHAR(n) or CHAR(n). The spaces that fill the latter are not kept, because
 // PostgreSQL ignores them wherever it compares or converts such a value.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
@@ -121,7 +122,7 @@ func (p *parser) parseSetting(a *lang.Arg) {
 // Python has spellings that JSON lacks. As a string, False would be true.
 var (
 	pythonConstants = map[string]string{"True": "true", "False": "false", "None": "null"}
-	pythonFloat     = regexp.MustCompile(`^(-?)(?:\.(\d+)|(\d+)\.)$`)
+	pythonFloat     = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(-?)(?:\.(\d+)|(\d+)\.)$`) })
 )
 
 // settingOf returns the JSON value of a setting. Without quotes, numbers, booleans and null keep their meaning.
@@ -137,8 +138,8 @@ func (p *parser) settingOf(v lang.Value) any {
 		return json.RawMessage(v.Text)
 	case v.Kind == lang.ValueBare && pythonConstants[v.Text] != "":
 		return json.RawMessage(pythonConstants[v.Text])
-	case v.Kind == lang.ValueBare && pythonFloat.MatchString(v.Text):
-		m := pythonFloat.FindStringSubmatch(v.Text)
+	case v.Kind == lang.ValueBare && pythonFloat().MatchString(v.Text):
+		m := pythonFloat().FindStringSubmatch(v.Text)
 		return json.RawMessage(m[1] + cmp.Or(m[3], "0") + "." + cmp.Or(m[2], "0"))
 	}
 	p.Params.Check(p.Diags, v)

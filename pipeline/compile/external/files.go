@@ -9,6 +9,7 @@ import (
 	"path"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/runink/runink/pipeline/lang"
 )
@@ -70,11 +71,13 @@ func (p *parser) addDir(root fs.FS, dir string) error {
 }
 
 // toolFiles matches the files of version control, editors and caches, and those that usually hold credentials.
-var toolFiles = regexp.MustCompile(`^(__pycache__|\.(git.*|hg|svn|dvc|#.*|.*\.sw.|DS_Store|idea|vscode|ipynb_checkpoints|.*cache|venv|tox|` +
-	`env.*|ssh|aws|azure|config|docker|kube|gnupg|pgpass|.*rc|.*(secret|token|credential).*))$`)
+var toolFiles = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(__pycache__|\.(git.*|hg|svn|dvc|#.*|.*\.sw.|DS_Store|idea|vscode|ipynb_checkpoints|.*cache|venv|tox|` +
+		`env.*|ssh|aws|azure|config|docker|kube|gnupg|pgpass|.*rc|.*(secret|token|credential).*))$`)
+})
 
 // isOmitted reports whether an entry of a directory stays out of the bundle. Models and packages need hidden files such
 // as .zattrs and .libs, but those in the pipeline's own directory belong to the project.
 func isOmitted(dir, name string) bool {
-	return dir == "." && strings.HasPrefix(name, ".") || toolFiles.MatchString(name)
+	return dir == "." && strings.HasPrefix(name, ".") || toolFiles().MatchString(name)
 }

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
@@ -89,12 +90,12 @@ const reasonDoesNotCompile = "it does not compile"
 const readOnlySuffix = "disabled by -mod=readonly"
 
 // compilerError matches an error line from the Go compiler: file, line, column and message.
-var compilerError = regexp.MustCompile(`(?m)^(\S.*\.go):(\d{1,9}):(\d{1,9}): (.*)$`)
+var compilerError = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)^(\S.*\.go):(\d{1,9}):(\d{1,9}): (.*)$`) })
 
 // missingReason explains why the go command returned no export data for a package. Compiler errors in that package
 // are added as diagnostics at their own positions.
 func (w *Loader) missingReason(importPath, goOutput string) string {
-	matches := compilerError.FindAllStringSubmatch(goOutput, -1)
+	matches := compilerError().FindAllStringSubmatch(goOutput, -1)
 	for _, m := range matches {
 		file := filepath.ToSlash(m[1])
 		if src, err := os.ReadFile(filepath.Join(w.dir, m[1])); err == nil {

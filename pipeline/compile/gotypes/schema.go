@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode"
 
 	"github.com/runink/runink/internal/plan"
@@ -154,7 +155,7 @@ var contractRules = map[string]bool{
 	"len": false, "unique": false, "format": false,
 }
 
-var ruleNamePattern = regexp.MustCompile(`^[a-z_]+(=|$)`)
+var ruleNamePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z_]+(=|$)`) })
 
 // splitRules splits a contract tag at its commas. A comma is part of the preceding rule if it is inside brackets, is
 // escaped with a backslash, or is not followed by a rule name, as in the layout "Mon, 02 Jan".
@@ -181,7 +182,7 @@ func splitRules(tag string) []string {
 	joined := out[:1]
 	for _, r := range out[1:] {
 		last := &joined[len(joined)-1]
-		if !ruleNamePattern.MatchString(r) && (strings.HasPrefix(*last, "layout=") || strings.HasPrefix(*last, "pattern=")) {
+		if !ruleNamePattern().MatchString(r) && (strings.HasPrefix(*last, "layout=") || strings.HasPrefix(*last, "pattern=")) {
 			*last += "," + r
 			continue
 		}

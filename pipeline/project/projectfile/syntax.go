@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
@@ -33,7 +34,7 @@ func (p *parser) document(text string) *yaml.Node {
 	}
 }
 
-var syntaxError = regexp.MustCompile(`^yaml: (?:line (\d{1,9}): )?`)
+var syntaxError = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^yaml: (?:line (\d{1,9}): )?`) })
 
 // reportSyntax prefers a cause that it can see itself, because the library's messages do not name those.
 func (p *parser) reportSyntax(text string, err error) {
@@ -52,8 +53,8 @@ func (p *parser) reportSyntax(text string, err error) {
 		return
 	}
 	at := &yaml.Node{}
-	if m := syntaxError.FindStringSubmatch(err.Error()); m != nil {
+	if m := syntaxError().FindStringSubmatch(err.Error()); m != nil {
 		at.Line, _ = strconv.Atoi(m[1]) // Some errors have no line.
 	}
-	p.report(at, "invalid YAML: %s", syntaxError.ReplaceAllString(err.Error(), "")).WithHint("correct the syntax; put a value that contains ${…} in quotes")
+	p.report(at, "invalid YAML: %s", syntaxError().ReplaceAllString(err.Error(), "")).WithHint("correct the syntax; put a value that contains ${…} in quotes")
 }
