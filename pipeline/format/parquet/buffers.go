@@ -22,7 +22,7 @@ func sizeClass(size int) (class, capacity int) {
 	return classesPerDoubling*(shift-8) + steps, steps << shift
 }
 
-// getBuffer returns a buffer with undefined contents. It prefers an idle one of up to twice the size to new memory.
+// getBuffer returns a buffer with undefined contents. It prefers an idle one of a slightly larger class to new memory.
 func getBuffer(size int) *[]byte {
 	class, capacity := sizeClass(size + bitpack.PaddingInt32) // see codeCursor
 	for larger := range classesPerDoubling + 1 {

@@ -2,82 +2,61 @@ package parquet
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
 	"sort"
-	"sync"
 
 	"github.com/parquet-go/bitpack"
 
 	"github.com/runink/runink/pipeline/vector"
 )
 
-// codeRuns holds the encoded dictionary indexes of a page, and decodes some without the others. Workers may use it
+// codeRuns holds the encoded dictionary indexes of a page, and decodes some without the others. Workers may decode
 // concurrently.
-//
-// It has no index of the runs, because a clustered column has a run for every few rows. It remembers only where each
-// call started and ended, since the next call usually continues from there.
 type codeRuns struct {
-	mu    sync.Mutex
-	marks []codeCursor // by position; the first is the start of the page
+	// marks has a cursor for about every markDistance codes. An index of all runs would be larger than the page, because a
+	// clustered column has a run for every few rows.
+	marks []codeCursor
 }
 
-// codeCursor is a place in the codes of a page.
+const markDistance = 1024
+
+// codeCursor is at one run of a page.
 type codeCursor struct {
-	reader runReader // is after run, and its data is followed by the spare capacity that package bitpack reads
 	run    run
-	end    int // the position after run
+	end    int       // the position after the last code of run
+	reader runReader // of the later runs; its data has the spare capacity that package bitpack reads
 }
 
 func (c *codeCursor) start() int { return c.end - c.run.count }
 
-// reset sets the encoded form of count codes.
-func (c *codeRuns) reset(data []byte, width, count int) error {
+// parse checks that data has count codes. A damaged run would otherwise shift the later codes unnoticed, if no step needs
+// the last one.
+func (c *codeRuns) parse(data []byte, width, count int) error {
 	if width > 32 {
-		return codesError(errWidth)
+		return errWidth
 	}
-	reader := runReader{data: slices.Grow(data, bitpack.PaddingInt32), width: width, remaining: count}
-	c.marks = append(c.marks[:0], codeCursor{reader: reader})
+	cursor := codeCursor{reader: runReader{data: slices.Grow(data, bitpack.PaddingInt32), width: width, remaining: count}}
+	c.marks = append(c.marks[:0], cursor)
+	for cursor.end < count {
+		if err := cursor.moveTo(min(cursor.end+markDistance, count-1)); err != nil {
+			return err
+		}
+		c.marks = append(c.marks, cursor)
+	}
 	return nil
 }
 
-func codesError(err error) error { return fmt.Errorf("dictionary indexes: %w", err) }
-
-// marksUpTo returns the number of marks that do not start after a position. The caller must hold mu.
-func (c *codeRuns) marksUpTo(position int) int {
-	return sort.Search(len(c.marks), func(i int) bool { return c.marks[i].start() > position })
+// markBefore returns the last mark that does not start after a position.
+func (c *codeRuns) markBefore(position int) codeCursor {
+	return c.marks[sort.Search(len(c.marks), func(i int) bool { return c.marks[i].start() > position })-1]
 }
 
-// seek returns a cursor at the run that has a position. It keeps the lock, so that no two workers skip the same runs.
-func (c *codeRuns) seek(position int) (codeCursor, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	next := c.marksUpTo(position)
-	cursor := c.marks[next-1]
-	if position < cursor.end {
-		return cursor, nil
-	}
-	err := cursor.moveTo(position)
-	if err == nil {
-		c.marks = slices.Insert(c.marks, next, cursor)
-	}
-	return cursor, err
-}
-
-func (c *codeRuns) remember(cursor *codeCursor) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if next := c.marksUpTo(cursor.start()); c.marks[next-1].end < cursor.end {
-		c.marks = slices.Insert(c.marks, next, *cursor)
-	}
-}
-
-// moveTo advances the cursor to the run that has a position.
+// moveTo advances the cursor to the run that has a position, which must be less than the number of codes.
 func (c *codeCursor) moveTo(position int) (err error) {
 	for c.end <= position {
 		c.end += c.reader.skipShortRuns(position - c.end)
 		if c.run, err = c.reader.next(); err != nil {
-			return codesError(err)
+			return err
 		}
 		c.end += c.run.count
 	}
@@ -89,20 +68,20 @@ func (c *codeRuns) decode(dst []int32, position int) error {
 	if len(dst) == 0 {
 		return nil
 	}
-	cursor, err := c.seek(position)
-	for err == nil {
+	cursor := c.markBefore(position)
+	for {
+		if err := cursor.moveTo(position); err != nil {
+			return err
+		}
 		n := min(cursor.end-position, len(dst))
 		cursor.decode(dst[:n], position)
 		if dst = dst[n:]; len(dst) == 0 {
-			c.remember(&cursor)
 			return nil
 		}
 		n = cursor.reader.repeatShortRuns(dst)
 		cursor.end += n
 		dst, position = dst[n:], cursor.end
-		err = cursor.moveTo(position)
 	}
-	return err
 }
 
 // decode fills dst with codes of the cursor's run, from a position on.
@@ -124,18 +103,18 @@ func (c *codeCursor) decode(dst []int32, position int) {
 
 // lookUp replaces each position with its code. The positions must not descend.
 func (c *codeRuns) lookUp(positions []int32) error {
-	if len(positions) == 0 {
-		return nil
-	}
-	cursor, err := c.seek(int(positions[0]))
-	for err == nil {
-		if positions = positions[cursor.lookUp(positions):]; len(positions) == 0 {
-			c.remember(&cursor)
-			return nil
+	cursor := codeCursor{end: -markDistance}
+	for len(positions) > 0 {
+		position := int(positions[0])
+		if position-cursor.end >= markDistance {
+			cursor = c.markBefore(position)
 		}
-		err = cursor.moveTo(int(positions[0]))
+		if err := cursor.moveTo(position); err != nil {
+			return err
+		}
+		positions = positions[cursor.lookUp(positions):]
 	}
-	return err
+	return nil
 }
 
 // lookUp replaces the leading positions that are in the cursor's run with their codes, and returns their number.

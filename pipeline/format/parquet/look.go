@@ -3,6 +3,7 @@ package parquet
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -24,7 +25,7 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 	}
 	t := &format.Table{}
 	if f.createdBy == creator { // Other programs keep a file's metadata when they change its columns.
-		t.Shapes = f.shapes
+		t.Shapes = maps.Clone(f.shapes)
 	}
 	for _, g := range f.groups {
 		t.Total += g.rows

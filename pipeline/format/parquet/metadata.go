@@ -51,8 +51,8 @@ func (c *chunkMetadata) hasNulls() bool { return c.nulls > 0 || c.minimum == nil
 // A query opens a file for its schema, for its statistics and for its rows. The files of a source nearly always have the
 // same schema.
 var (
-	recentFooters recent[metadata]
-	recentSchemas recent[schema]
+	footerCache decodeCache[metadata]
+	schemaCache decodeCache[schema]
 )
 
 // open reads the file's footer, which describes its contents.
@@ -66,7 +66,7 @@ func open(in io.ReaderAt, size int64) (m *metadata, err error) {
 			m, err = nil, corruptError("file footer", fmt.Errorf("%v", p))
 		}
 	}()
-	m, err = recentFooters.decode(data, func(m *metadata) error { return m.decode(&compactReader{data: data, typ: thrift.STRUCT}) })
+	m, err = footerCache.decode(data, func(m *metadata) error { return m.decode(&compactReader{data: data, typ: thrift.STRUCT}) })
 	if err != nil {
 		return nil, corruptError("file footer", err)
 	}
@@ -105,8 +105,8 @@ func (m *metadata) decode(r *compactReader) (err error) {
 		switch start := r.pos; id {
 		case 2:
 			r.skip(0)
-			encoded := bytes.Clone(r.data[start:r.pos]) // A schema outlives its footer.
-			if m.schema, err = recentSchemas.decode(encoded, func(s *schema) error { return s.decode(encoded) }); err != nil {
+			encoded := bytes.Clone(r.data[start:r.pos]) // A cached schema must not keep the whole footer alive.
+			if m.schema, err = schemaCache.decode(encoded, func(s *schema) error { return s.decode(encoded) }); err != nil {
 				return err
 			}
 		case 4:

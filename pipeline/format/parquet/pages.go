@@ -214,7 +214,10 @@ func (c *chunk) readCodes(p *page, data []byte, count int) error {
 		return errors.New("missing dictionary")
 	}
 	p.dict = c.dict
-	return p.codes.reset(data[1:], int(data[0]), count)
+	if err := p.codes.parse(data[1:], int(data[0]), count); err != nil {
+		return fmt.Errorf("dictionary indexes: %w", err)
+	}
+	return nil
 }
 
 // decodeBools decodes run-length encoded booleans, which are preceded by a 4-byte length.

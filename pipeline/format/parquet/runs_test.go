@@ -28,7 +28,7 @@ func TestRuns(t *testing.T) {
 	} {
 		var codes codeRuns
 		got := make([]int32, tt.count)
-		err := codes.reset(tt.data, tt.width, tt.count)
+		err := codes.parse(tt.data, tt.width, tt.count)
 		if err == nil {
 			err = codes.decode(got, 0)
 		}
@@ -55,18 +55,14 @@ func FuzzExcerpts(f *testing.F) {
 			t.Fatalf("got %d values (%v), want %d", count, err, want)
 		}
 		codes, wantErr := decodeRuns(nil, data, int(width%9), count)
-		if err := p.codes.reset(data, int(width%9), count); err != nil {
-			t.Fatal(err)
-		}
-		var e excerpt
-		if wantErr != nil {
-			if err := e.setRange(p, 0, int(rows)); !errors.Is(err, wantErr) {
+		if err := p.codes.parse(data, int(width%9), count); err != nil || wantErr != nil {
+			if !errors.Is(err, wantErr) {
 				t.Fatalf("got %v, want %v", err, wantErr)
 			}
 			return
 		}
 		all := codesByRow(present, codes)
-		// Each range starts from what the earlier ones have left behind.
+		var e excerpt
 		for _, r := range [][2]uint16{{from, rows}, {from / 2, from}, {0, from / 2}, {from / 3, rows}} {
 			want := all[r[0]:r[1]]
 			if err := e.setRange(p, int(r[0]), int(r[1])); err != nil || !slices.Equal(codesByRow(e.Present, e.Index), want) {

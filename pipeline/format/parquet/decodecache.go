@@ -7,9 +7,9 @@ import (
 	"weak"
 )
 
-// recent remembers what some bytes were decoded to, until the garbage collector finds the result unused. The results
+// decodeCache remembers what some bytes were decoded to, until the garbage collector finds the result unused. The results
 // are shared, and must not be modified.
-type recent[T any] struct {
+type decodeCache[T any] struct {
 	mu    sync.Mutex
 	slots [64]weak.Pointer[decoded[T]] // by hash
 }
@@ -19,14 +19,14 @@ type decoded[T any] struct {
 	encoded []byte
 }
 
-var recentSeed = maphash.MakeSeed()
+var cacheSeed = maphash.MakeSeed()
 
 // decode returns the value for some bytes, which it retains. It calls fill unless it still has that value.
-func (r *recent[T]) decode(encoded []byte, fill func(*T) error) (*T, error) {
-	slot := &r.slots[maphash.Bytes(recentSeed, encoded)%uint64(len(r.slots))]
-	r.mu.Lock()
+func (c *decodeCache[T]) decode(encoded []byte, fill func(*T) error) (*T, error) {
+	slot := &c.slots[maphash.Bytes(cacheSeed, encoded)%uint64(len(c.slots))]
+	c.mu.Lock()
 	d := slot.Value()
-	r.mu.Unlock()
+	c.mu.Unlock()
 	if d != nil && bytes.Equal(d.encoded, encoded) {
 		return &d.value, nil
 	}
@@ -35,8 +35,8 @@ func (r *recent[T]) decode(encoded []byte, fill func(*T) error) (*T, error) {
 		return nil, err
 	}
 	pointer := weak.Make(d)
-	r.mu.Lock()
+	c.mu.Lock()
 	*slot = pointer
-	r.mu.Unlock()
+	c.mu.Unlock()
 	return &d.value, nil
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func TestRecent(t *testing.T) {
+func TestDecodeCache(t *testing.T) {
 	var (
-		cache recent[int]
+		cache decodeCache[int]
 		fills int
 	)
 	decode := func(text string) (*int, error) {
