@@ -26,7 +26,7 @@ func Floor(bytes int) (release func()) {
 }
 
 // Postpone delays the next collection until the heap reaches about 30 MB. A short run would otherwise collect five
-// times while growing to that size, and free little. It also moves the heap to huge pages. Only the first call has an effect.
+// times while growing to that size, and free little. It also asks for huge pages for new objects. Only the first call has an effect.
 var Postpone = sync.OnceFunc(func() {
 	// Turning the collector off waits for a cycle in progress. That cycle would count the run's first buffers as live, and
 	// the percentage would then multiply them.

@@ -19,7 +19,7 @@ func Allocate[T any](n, capacity int) []T {
 	return s
 }
 
-// allocateUntouched is like make.
+// allocateUntouched is like make, but asks for huge pages.
 func allocateUntouched[T any](n, capacity int) []T {
 	s := make([]T, n, capacity)
 	if size := uintptr(capacity) * unsafe.Sizeof(*new(T)); size >= minAdvised {

@@ -153,7 +153,7 @@ func snappyWords() {
 	build.CMPQ(x, start)
 	build.JL(operand.LabelRef("done"))
 
-	// The literal replaces the first bytes of the word that the copy ends.
+	// The word is loaded as if the copy included the literal, which then replaces its first bytes.
 	build.MOVQ(operand.I32(-1), offset)
 	build.SHLXQ(bits, offset, offset)
 	build.BZHIQ(bits, operand.Mem{Base: in, Disp: 1}, bits)

@@ -5,6 +5,10 @@
 package pages
 
 import (
+	"os"
+	"runtime/debug"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"unsafe"
@@ -13,18 +17,27 @@ import (
 const (
 	step     = 4 << 20 // by which the runtime grows the heap
 	hugePage = 2 << 20
+	// Only one part in limitParts of the memory limit gets huge pages. The kernel may refill what the runtime has released
+	// there, and the limit does not count that memory.
+	limitParts = 16
 )
 
-// advisedEnd is the address up to which the heap prefers huge pages. The heap grows upward.
-var advisedEnd atomic.Uintptr
+var (
+	// seenEnd is the address up to which PreferHuge has seen the heap, which grows upward.
+	seenEnd atomic.Uintptr
+	// hugeBytes is the size of the memory for which huge pages were wanted.
+	hugeBytes atomic.Int64
+
+	isDisabled = sync.OnceValue(func() bool { return strings.Contains(os.Getenv("GODEBUG"), "disablethp=1") })
+)
 
 // PreferHuge asks for huge pages in the steps of the heap that hold some memory that was just allocated.
 func PreferHuge(start unsafe.Pointer, size uintptr) {
-	from := uintptr(start) &^ (step - 1)
-	to := (uintptr(start) + size + step - 1) &^ (step - 1)
-	if to > advisedEnd.Load() {
-		advisedEnd.Store(to)
-		advise(from, to-from, syscall.MADV_HUGEPAGE)
+	end := (uintptr(start) + size + step - 1) &^ (step - 1)
+	if seen := seenEnd.Load(); end > seen {
+		seenEnd.Store(end)
+		from := max(uintptr(start)&^(step-1), seen)
+		adviseHuge(from, int64(end-from))
 	}
 }
 
@@ -32,8 +45,14 @@ func PreferHuge(start unsafe.Pointer, size uintptr) {
 // up the current step, and makes the runtime map two more.
 func StartOnHuge() {
 	filler := make([]byte, step+1)
-	end := uintptr(unsafe.Pointer(&filler[step]))
-	advise(end&^(hugePage-1), 2*step, syscall.MADV_HUGEPAGE)
+	adviseHuge(uintptr(unsafe.Pointer(&filler[step]))&^(hugePage-1), 2*step)
+}
+
+func adviseHuge(start uintptr, size int64) {
+	excess := hugeBytes.Add(size) - debug.SetMemoryLimit(-1)/limitParts
+	if size -= max(excess, 0); size >= hugePage && !isDisabled() {
+		advise(start, uintptr(size)&^(hugePage-1), syscall.MADV_HUGEPAGE)
+	}
 }
 
 // Prefault maps the pages of new memory in one system call, which takes half as long as a page fault for each.

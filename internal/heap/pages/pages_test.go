@@ -3,6 +3,7 @@ package pages
 import (
 	"fmt"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -31,17 +32,23 @@ func prefersHuge(t *testing.T, p *byte) bool {
 
 func TestPreferHuge(t *testing.T) {
 	_, err := os.Stat("/sys/kernel/mm/transparent_hugepage")
-	want := err == nil
-	var kept [][]byte // so that the heap grows
-	for _, size := range []int{3*step + 1, step, 5 * step} {
+	isSupported := err == nil
+	const size = 4 * step
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limitParts * (hugeBytes.Load() + 2*size + 2*step)))
+	var blocks [][]byte
+	for range 4 {
 		b := make([]byte, size)
-		kept = append(kept, b)
-		PreferHuge(unsafe.Pointer(&b[0]), uintptr(size))
-		Prefault(unsafe.Pointer(&b[1]), uintptr(size-1))
+		blocks = append(blocks, b)
+		PreferHuge(unsafe.Pointer(&b[0]), size)
+		Prefault(unsafe.Pointer(&b[1]), size-1)
 	}
-	for _, b := range kept {
-		if got := prefersHuge(t, &b[len(b)-1]); got != want {
-			t.Errorf("%d bytes: huge pages are preferred = %t, want %t", len(b), got, want)
+	grown = append(grown, blocks...)
+	for i, want := range map[int]bool{0: isSupported, 1: isSupported, 3: false} {
+		if got := prefersHuge(t, &blocks[i][size/2]); got != want {
+			t.Errorf("block %d: huge pages are preferred = %t, want %t", i, got, want)
 		}
 	}
 }
+
+// grown keeps the blocks, so that a repeated test gets new memory.
+var grown [][]byte

@@ -62,7 +62,7 @@ func (s *intSum) add(groups []int32, args []*vector.Vector, _ int64) {
 // withoutZeros removes the terms that are zero, if most are. Adjacent rows are often of one group, and each addition then
 // has to wait for the one before.
 func (s *intSum) withoutZeros(groups []int32, terms []int64) ([]int32, []int64) {
-	s.rows = kernel.SelectRange(vector.Sized(s.rows, len(terms)), terms, 1, -1)
+	s.rows = kernel.SelectRange(vector.Sized(s.rows, len(terms)), terms, 1, -1) // The range wraps around, so it has all but 0.
 	if 2*len(s.rows) > len(terms) {
 		return groups, terms
 	}
