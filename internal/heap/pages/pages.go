@@ -1,7 +1,7 @@
 // Package pages tells the kernel how to map the Go heap.
 //
 // Many kernels give transparent huge pages only on request, and page faults are then a fifth of a short query. The request
-// cannot be made once and for all, because the runtime maps each step of the heap anew.
+// cannot be made once and for all, because the runtime replaces the mapping of each step by which the heap grows.
 package pages
 
 import (
