@@ -55,16 +55,33 @@ func (r *Run) newChunkReader(ctx context.Context, t *stage) (chunkReader, error)
 
 // partsPerChunk returns how many parts of a columnar source a chunk may have. Output is buffered in memory until it
 // can be committed, so a stage that may write a lot uses small chunks.
-func partsPerChunk(t *stage) int {
+func partsPerChunk(t *stage) files.PartsPerChunk {
 	switch {
 	case slices.ContainsFunc(t.reach.steps, func(b *block) bool { return b.UsesLLM() || b.Step.Func != "" }):
-		return 1
+		return files.SingleParts
 	case t.reach.writes && !slices.ContainsFunc(t.reach.outEdges, func(e *edge) bool { return e.Routing == nil }):
-		return 16 // so that the few rows that remain after a join can share frames
+		return files.PartsPerChunk{First: 1, Max: 16} // so that the few rows that remain after a join can share frames
 	case t.reach.writes:
-		return 4
+		return files.PartsPerChunk{First: 1, Max: 4}
+	case onlyLoadsJoins(t):
+		// Reading pages is most of such a stage, and workers that share a row group would wait for each other. The
+		// others can start on the next table instead.
+		return files.PartsPerChunk{First: 32, Max: 64}
 	}
-	return 64
+	return files.PartsPerChunk{First: 1, Max: 64}
+}
+
+// onlyLoadsJoins reports whether a stage does nothing but choose rows and columns for the right sides of joins.
+func onlyLoadsJoins(t *stage) bool {
+	computes := func(b *block) bool {
+		switch b.Op.(type) {
+		case operator.Filter, *operator.Projection:
+			return false
+		}
+		return true
+	}
+	goesElsewhere := func(e *edge) bool { return !e.isBuildSide() }
+	return len(t.reach.outEdges) > 0 && !slices.ContainsFunc(t.reach.outEdges, goesElsewhere) && !slices.ContainsFunc(t.reach.steps, computes)
 }
 
 // runStage processes every chunk of a stage, using all workers. If src is nil, it creates the stage's own reader.

@@ -150,8 +150,7 @@ func (c *ColumnReader) bufferToTemp() (RandomAccess, error) {
 	return io.NewSectionReader(c.temp, 0, n), nil
 }
 
-// next returns a chunk of consecutive parts that share pages, up to the stage's limit. The first chunks are small,
-// so that a small input is still spread over all workers.
+// next returns a chunk of consecutive parts that share pages, up to the stage's PartsPerChunk.
 func (c *ColumnReader) next(context.Context) (ch Chunk, err error) {
 	if c.empty {
 		return Chunk{}, io.EOF
@@ -161,7 +160,7 @@ func (c *ColumnReader) next(context.Context) (ch Chunk, err error) {
 	if c.in.Block.StopsFor != nil {
 		workers = 2 // the last row that is read must not depend on the number of workers
 	}
-	for limit := min(c.in.partsPerChunk, 1+c.in.partsReturned/(2*workers)); len(ch.Parts) < limit; c.in.partsReturned++ {
+	for limit := min(c.in.partsPerChunk.Max, c.in.partsPerChunk.First+c.in.partsReturned/(2*workers)); len(ch.Parts) < limit; c.in.partsReturned++ {
 		p, err := c.file.Next()
 		ch.Skipped, c.skipped = append(ch.Skipped, c.skipped...), nil
 		if errors.Is(err, io.EOF) && len(ch.Skipped) > 0 {

@@ -18,7 +18,7 @@ type File struct {
 func (in *Input) OpenFile(ctx context.Context, split Split) (*File, error) {
 	named := []Split{split}
 	nameSplits(named)
-	in.partsPerChunk = 1
+	in.partsPerChunk = SingleParts
 	reader, err := in.openSplit(ctx, named[0], 0)
 	if err != nil {
 		return nil, err

@@ -52,7 +52,7 @@ type Input struct {
 	spec          *format.Source
 	openText      textOpener // nil if columnar is set
 	columnar      format.Columnar
-	partsPerChunk int
+	partsPerChunk PartsPerChunk
 	partsReturned int                         // by the current reader
 	excludes      []func(*vector.Bounds) bool // by element of Block.Pushed
 	reread        Rereader

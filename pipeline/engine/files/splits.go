@@ -120,9 +120,15 @@ func (in *Input) ReportSkipped(l Listing) {
 	}
 }
 
-// Read starts reading the share of a bounded source that belongs to this slice. A chunk of a columnar file has at
-// most partsPerChunk parts.
-func (in *Input) Read(ctx context.Context, partsPerChunk int) (*SourceReader, error) {
+// PartsPerChunk is the number of parts in a chunk of a columnar file. It grows from First to Max, so that a small input can
+// still be spread over all workers.
+type PartsPerChunk struct{ First, Max int }
+
+// SingleParts makes each part a chunk.
+var SingleParts = PartsPerChunk{First: 1, Max: 1}
+
+// Read starts reading the share of a bounded source that belongs to this slice.
+func (in *Input) Read(ctx context.Context, parts PartsPerChunk) (*SourceReader, error) {
 	in.reported = nil
 	l, err := in.List(ctx)
 	if err != nil {
@@ -132,11 +138,11 @@ func (in *Input) Read(ctx context.Context, partsPerChunk int) (*SourceReader, er
 		in.ReportSkipped(l)
 	}
 	shared := in.Slice.Copies > 1
-	return in.read(ctx, Share{assignSplits(l.Splits, in.Slice.Slice), shared && len(l.Splits) > 1 || l.Skipped > 0}, shared || in.Slice.Plan.SamplesByFile, partsPerChunk)
+	return in.read(ctx, Share{assignSplits(l.Splits, in.Slice.Slice), shared && len(l.Splits) > 1 || l.Skipped > 0}, shared || in.Slice.Plan.SamplesByFile, parts)
 }
 
-func (in *Input) read(ctx context.Context, share Share, shared bool, partsPerChunk int) (*SourceReader, error) {
-	in.partsPerChunk, in.partsReturned = partsPerChunk, 0
+func (in *Input) read(ctx context.Context, share Share, shared bool, parts PartsPerChunk) (*SourceReader, error) {
+	in.partsPerChunk, in.partsReturned = parts, 0
 	s := &SourceReader{in: in, splits: share.Splits, shared: shared, mayBeEmpty: share.MayBeEmpty}
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())

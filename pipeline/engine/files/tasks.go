@@ -78,8 +78,8 @@ func (s *SourceReader) Spans() (spans []RecordSpan) {
 func (s *SourceReader) SawData() bool { return s.sawData }
 
 // ReadShare is like Read, for a task.
-func (in *Input) ReadShare(ctx context.Context, share Share, partsPerChunk int) (*SourceReader, error) {
-	return in.read(ctx, share, true, partsPerChunk)
+func (in *Input) ReadShare(ctx context.Context, share Share, parts PartsPerChunk) (*SourceReader, error) {
+	return in.read(ctx, share, true, parts)
 }
 
 // Suspender is a Source that holds a process or a connection. Suspend releases it until the next request.

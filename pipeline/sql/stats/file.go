@@ -88,7 +88,7 @@ func (f *file) readText(used []bool, visit func(b *vector.Batch, bytes int)) (er
 	if err != nil {
 		return err
 	}
-	r, err := in.Read(s.ctx, 1)
+	r, err := in.Read(s.ctx, files.SingleParts)
 	if err != nil {
 		return err
 	}
