@@ -31,7 +31,7 @@ var Postpone = sync.OnceFunc(func() {
 	// Turning the collector off waits for a cycle in progress. That cycle would count the run's first buffers as live, and
 	// the percentage would then multiply them.
 	usual := debug.SetGCPercent(-1)
-	debug.SetGCPercent(800)
+	debug.SetGCPercent(800) // 32 MiB, of which StartOnHuge takes 4 without touching them
 	pages.StartOnHuge()
 	runtime.AddCleanup(new(*int), func(percent int) { debug.SetGCPercent(percent) }, usual)
 })
