@@ -119,6 +119,10 @@ func ScaleInNamespaces(ctx context.Context, arg string, out io.Writer) error {
 		if err := s.prepare(ctx, o); err != nil {
 			return err
 		}
+		// A node unpacks its engine during its first run, which must not count against the first measurement.
+		if _, err := s.run(ctx, s.Queries[0], 6, nil); err != nil {
+			return err
+		}
 		for _, part := range []struct {
 			name    string
 			cpus    float64
@@ -377,9 +381,6 @@ func (s *scaleBench) measureCPU(ctx context.Context) error {
 		sliceCPU, totalCPU       [2][]float64
 		written, remote, minimum = 0.0, 0.0, 1.0
 	)
-	if _, err := s.run(ctx, s.Queries[0], 3, nil); err != nil { // the nodes unpack their engines
-		return err
-	}
 	for _, query := range s.Queries {
 		var runs [2]scaleRun
 		for i, nodes := range []int{1, 3} {

@@ -29,9 +29,6 @@ func (s *scaleBench) measureSpark(ctx context.Context) (err error) {
 		return nil
 	}
 	// Spark starts after these runs, because their total would include its processes.
-	if _, err := s.run(ctx, s.Queries[0], 3, nil); err != nil { // the nodes unpack their engines
-		return err
-	}
 	var sliceCPU, totalCPU, sparkCPU []float64
 	for _, query := range s.Queries {
 		r, err := s.run(ctx, query, 3, nil)

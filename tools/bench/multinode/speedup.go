@@ -52,9 +52,6 @@ func (r scaleRun) busiestNode() nodeCPU {
 
 // measureSpeedup also reports the CPU time of the busiest node. That bounds the run time, and tolerates other load.
 func (s *scaleBench) measureSpeedup(ctx context.Context) error {
-	if _, err := s.run(ctx, s.Queries[0], 6, nil); err != nil { // the nodes unpack their engines
-		return err
-	}
 	var wall, busiest [2][]float64
 	for _, query := range s.Queries {
 		var runs [2]scaleRun
