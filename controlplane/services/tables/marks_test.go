@@ -113,7 +113,8 @@ func TestMarkReachesARunThatHasReadTheTableBefore(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
 	s.replace("a", "ann\n")
 	s.run(pipeline{Reads: []string{"a"}, Writes: []string{"old"}})
-	s.replace("old", "nobody\n")
+	// The catalog soon passes the mark on to everything that comes from in.jsonl, which the marking run reads too.
+	s.run(pipeline{Text: "nobody\n", File: "public.jsonl", Writes: []string{"old"}})
 	release := s.hold("slow\n")
 	copying := s.Submit(pipeline{Text: "slow\n", Reads: []string{"a"}, Writes: []string{"b"}}.Plan())
 	s.run(pipeline{Writes: []string{"a"}, Column: email})
