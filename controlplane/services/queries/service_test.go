@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -31,11 +32,13 @@ func newSite(t *testing.T) site {
 	return site{c}
 }
 
+// replace reads a different file for each text, because the catalog soon passes a mark on to every copy of a file.
 func (s site) replace(table, text, pii string) {
 	p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
 	p.Version = 5
 	p.Params = []plan.Param{{Name: "text", Type: "string", Default: text}}
 	p.Schemas["row"] = plan.Schema{Name: "row", Fields: []plan.Field{{Name: "a", Type: "string", PII: pii}}}
+	p.Blocks[0].URI = "file://" + strings.TrimSpace(text) + ".jsonl"
 	p.Blocks[1].URI = plan.TableScheme + table
 	p.Blocks[1].Format = "parquet"
 	s.WaitSucceeded(s.Submit(p).Id)
