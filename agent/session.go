@@ -547,7 +547,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	h.Gpus, h.PipelineGpus, h.Streams, h.Addresses = a.gpus.Kinds(), true, true, a.cfg.Addresses()
 	h.GpuModels = a.gpus.Models()
 	h.Workers, h.Links = true, true
-	h.Features = append(h.Features, feature.NodePlanVersion5)
+	h.Features = append(h.Features, feature.NodePlanVersion5, feature.NodePlanVersion6)
 	h.WireguardKey = a.cfg.Network.PublicKey()
 	h.PartialPeers = true
 	if caps.Policies {

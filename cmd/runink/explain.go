@@ -107,8 +107,8 @@ func remedies(reasons []*v1.PlacementReason) []string {
 			step = "add a worker that can mount systems: one that boots the image, or a host that runs jobs"
 		case r.Dimension == "label" && r.Wanted == feature.NodeStreams:
 			step = "upgrade the workers, because their release does not support streaming pipelines"
-		case r.Dimension == "label" && r.Wanted == feature.NodePlanVersion5:
-			step = "upgrade the workers, because their release cannot read the plan of this bundle, or resubmit with --plan-version 4"
+		case r.Dimension == "label" && r.Wanted == feature.NodePlanVersion6:
+			step = "upgrade the workers, because their release cannot read the plan of this bundle: runink node upgrade"
 		case r.Dimension == "label" && r.Wanted == feature.NodeLinks:
 			step = "upgrade the workers, because their release cannot connect the slices of this bundle"
 		case r.Dimension == "label" && strings.TrimPrefix(r.Wanted, "!") == model.LabelARM64:

@@ -20,7 +20,7 @@ import (
 // run in one group, and no replica has to read data that it does not support.
 //
 // Package feature lists what each version adds.
-const StateVersion = 5
+const StateVersion = 6
 
 const (
 	cmdVersion = "barn.version"

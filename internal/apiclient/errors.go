@@ -144,6 +144,9 @@ func fromStatus(method string, tried []string, err error) error {
 			}
 			e.Field, e.Place, e.Hint = d.GetField(), d.GetPlace(), d.GetHint()
 			e.Op, e.Err = splitMessage(st, e.Place, e.Field)
+			if strings.Contains(st.Message(), "unsupported plan version") { // The server advises a rebuild, which would not help.
+				e.Hint = "the cluster runs an older release than this CLI: upgrade the cluster with `runink node upgrade`, or use the CLI of its release"
+			}
 			return e
 		}
 	}

@@ -3,6 +3,7 @@ package apiclient
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -53,5 +54,15 @@ func TestDeadlineIsNotAConnectionError(t *testing.T) {
 	err := FromStatus("/runink.v1.RunService/Submit", Status(context.DeadlineExceeded, nil))
 	if want := "Submit: context deadline exceeded"; err.Error() != want || !errors.Is(err, errs.Timeout) || errs.HintOf(err) != "" {
 		t.Errorf("error = %q, hint = %q; want %q and no hint", err, errs.HintOf(err), want)
+	}
+}
+
+// A server that cannot read a plan advises a rebuild of the bundle, which gives the same plan.
+func TestPlanOfANewerRelease(t *testing.T) {
+	refusal := errs.E(errs.Invalid, "read bundle", "plan.json: unsupported plan version 6: this binary supports versions 1 to 5").
+		WithField("bundle").WithHint("rebuild the bundle with `runink build`")
+	err := FromStatus("/runink.v1.RunService/Submit", Status(refusal, nil))
+	if hint := errs.HintOf(err); !strings.Contains(hint, "upgrade the cluster") {
+		t.Errorf("hint = %q, want the upgrade step", hint)
 	}
 }

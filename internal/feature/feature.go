@@ -99,6 +99,11 @@ const (
 	StreamDependencies Feature = 5 // a streaming run can wait for other runs and jobs
 )
 
+// Since release 0.5.
+const (
+	PlanVersion6 Feature = 6 // every control node can read such a plan
+)
+
 // Version returns the state version that introduced the feature.
 func (f Feature) Version() uint16 { return uint16(f) }
 

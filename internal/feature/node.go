@@ -11,6 +11,7 @@ const (
 	NodeOutages       = "runs-through-outages" // enforces the outage policy of each job
 	NodePipelineGPUs  = "gpus-for-pipelines"   // has GPUs, and assigns them to pipelines
 	NodePlanVersion5  = "runs-plan-5"
+	NodePlanVersion6  = "runs-plan-6"
 	NodeRoutableJobs  = "runs-routable-jobs" // gives jobs addresses that are reachable from submit hosts
 	NodeSiteStorage   = NodeLinks            // see SiteStorage
 	NodeSlurmSettings = NodeOutages          // its Slurm commands follow the cluster's release and forwarding
@@ -25,7 +26,7 @@ const (
 // restricted to other nodes.
 func IsNodeFeature(name string) bool {
 	switch name {
-	case NodeHooks, NodeJobs, NodeKerberos, NodeLinks, NodeOutages, NodePipelineGPUs, NodePlanVersion5, NodeRoutableJobs, NodeStreams, NodeSystems, NodeTLS, NodeWorkers:
+	case NodeHooks, NodeJobs, NodeKerberos, NodeLinks, NodeOutages, NodePipelineGPUs, NodePlanVersion5, NodePlanVersion6, NodeRoutableJobs, NodeStreams, NodeSystems, NodeTLS, NodeWorkers:
 		return true
 	}
 	return false

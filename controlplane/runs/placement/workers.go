@@ -167,9 +167,12 @@ func (p *placer) poolOf(v barn.View, slice string, change *lifecycle.WorkerChang
 		ns := p.nodes[home.Node]
 		pool.Slice.Labels = append(slices.Clip(pool.Slice.Labels), d+"="+ns.AllLabels(home.Node)[d])
 	}
-	// This release's coordinator would reject the workers that run the engine of release 0.4.
-	if ns := p.nodes[coordinator.Node]; spec.Scaling.UsesNodeEngine && ns.Has(feature.NodePlanVersion5) {
-		pool.Slice.Labels = append(slices.Clip(pool.Slice.Labels), feature.NodePlanVersion5)
+	if spec.Scaling.UsesNodeEngine { // The engines of two releases may divide a step in different ways.
+		sameRelease := feature.NodePlanVersion6
+		if ns := p.nodes[coordinator.Node]; !ns.Has(sameRelease) {
+			sameRelease = "!" + sameRelease
+		}
+		pool.Slice.Labels = append(slices.Clip(pool.Slice.Labels), sameRelease)
 	}
 	for i := range all {
 		if spec.KeepsWorkersAway(&all[i], change.Home) {

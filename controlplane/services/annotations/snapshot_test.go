@@ -9,7 +9,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 )
@@ -20,7 +19,7 @@ func (a *annotator) checkSnapshot() {
 	a.T.Helper()
 	release := make(chan struct{})
 	agent := a.Worker("w2", inprocess.NewLiveSet())
-	agent.Features, agent.Work = []string{feature.NodePlanVersion5}, inprocess.BlockUntil(release, inprocess.Success(nil))
+	agent.Work = inprocess.BlockUntil(release, inprocess.Success(nil))
 	defer agent.Start().Stop()
 	p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
 	p.Version, p.Blocks[0].URI, p.Blocks[0].Format = 5, plan.AnnotationsURI, plan.AnnotationsFormat

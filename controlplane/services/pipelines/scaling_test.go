@@ -13,7 +13,6 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/plan"
@@ -359,7 +358,7 @@ func TestEachSliceHasItsOwnWorkers(t *testing.T) {
 
 func TestRunWithoutSpaceIsRetriedWithMoreMemory(t *testing.T) {
 	for _, exit := range []*v1.SliceExit{{Reason: "oom"}, {Reason: "failed", Kind: "exhausted"}} {
-		s := newScalingCluster(inprocess.OneNode(t), 2, func(a *inprocess.Agent) { a.Features = []string{feature.NodePlanVersion5} })
+		s := newScalingCluster(inprocess.OneNode(t), 2, nil)
 		s.resize = &v1.Resize{InputBytes: mib}
 		run := s.start(plan.Requires{})
 		for _, memory := range []int64{512 * mib, 1024 * mib, 1024 * mib} {
@@ -374,36 +373,20 @@ func TestRunWithoutSpaceIsRetriedWithMoreMemory(t *testing.T) {
 	}
 }
 
-// Release 0.4 gives the shuffle files of a diskless node a fixed space, so its runs succeed only without tasks.
-func TestRunWithoutSpaceOnOldWorkersIsNotDivided(t *testing.T) {
-	for _, tt := range []struct {
-		stateVersion uint16
-		exit         *v1.SliceExit
-	}{{4, &v1.SliceExit{Reason: "oom"}}, {5, &v1.SliceExit{Reason: "oom"}}, {5, &v1.SliceExit{Reason: "failed", Kind: "exhausted"}}} {
-		s := newScalingCluster(inprocess.OneNodeAtVersion(t, tt.stateVersion), 2, nil)
-		run := s.start(plan.Requires{})
-		s.exits <- inprocess.Exit{Exit: tt.exit}
-		if run = s.awaitEpoch(run, 3); run.Scaling.SingleReason == "" || run.Regions[0].Retries != 0 {
-			t.Errorf("%v: run = %v, want one that is not divided and has all its retries", tt, run)
-		}
-	}
-}
-
-// A coordinator rejects the workers that run the engine of release 0.4, but the coordinator of that release uses any.
+// A run that uses the nodes' engine gets only workers of its coordinator's release.
 func TestWorkersOfAMixedCluster(t *testing.T) {
 	all := []string{"w1", "w2", "w3", "w4"}
 	for _, upgraded := range [][]string{{"w1", "w4"}, {"w2", "w3"}} {
 		for _, hasBinary := range []bool{false, true} {
 			s := newScalingCluster(inprocess.OneNode(t), len(all), func(a *inprocess.Agent) {
-				if slices.Contains(upgraded, a.Name) {
-					a.Features = []string{feature.NodePlanVersion5}
-				}
+				a.NotUpgraded = !slices.Contains(upgraded, a.Name)
 			})
 			p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
 			p.Native = hasBinary
 			run, want := s.startPlan(p), all
-			if !hasBinary && slices.Contains(upgraded, run.Regions[0].Slices[0].Node) {
-				want = upgraded
+			if !hasBinary {
+				isUpgraded := slices.Contains(upgraded, run.Regions[0].Slices[0].Node)
+				want = slices.DeleteFunc(slices.Clone(all), func(node string) bool { return slices.Contains(upgraded, node) != isUpgraded })
 			}
 			s.report(run, &v1.TaskReport{Want: 3})
 			run = s.AwaitRun(run.Id, "has workers", func(r *v1.Run) bool { return int(r.Scaling.Workers) >= len(want)-1 })
@@ -440,7 +423,7 @@ func TestPoolSize(t *testing.T) {
 		"spread":    {nodes: 3, spread: true, workers: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newScalingCluster(inprocess.OneNode(t), test.nodes, func(a *inprocess.Agent) { a.Features = []string{feature.NodePlanVersion5} })
+			s := newScalingCluster(inprocess.OneNode(t), test.nodes, nil)
 			p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{SpreadNode: test.spread})
 			p.Version, p.Blocks[0].Workers = 5, 5
 			req := s.Request(p)

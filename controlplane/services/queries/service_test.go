@@ -10,7 +10,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 )
@@ -23,7 +22,6 @@ type site struct{ *inprocess.Cluster }
 func newSite(t *testing.T) site {
 	c := inprocess.OneNode(t)
 	agent := c.Worker("w1", inprocess.NewLiveSet())
-	agent.Features = []string{feature.NodePlanVersion5}
 	agent.Work = func(_ context.Context, as *v1.SliceAssignment) inprocess.Exit {
 		return inprocess.Success(map[string]string{as.Outputs[0]: as.Params["text"]})
 	}

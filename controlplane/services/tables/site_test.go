@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 	"github.com/runink/runink/tools/testcluster/tablemodel"
@@ -32,7 +31,7 @@ type site struct {
 func newSite(c *inprocess.Cluster) *site {
 	s := &site{Cluster: c, gates: map[string]chan struct{}{}, failing: map[string]bool{}}
 	s.agent = c.Worker("w1", inprocess.NewLiveSet())
-	s.agent.Features, s.agent.Work = []string{feature.NodePlanVersion5}, s.work
+	s.agent.Work = s.work
 	s.agent.Start()
 	c.WaitReady("w1")
 	return s

@@ -13,6 +13,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 )
@@ -41,7 +42,8 @@ type Agent struct {
 	streams     bool     // the agent runs streaming pipelines
 	Workers     bool     // the agent runs coordinators and workers
 	NoLinks     bool     // the agent's release cannot run the slices of a linked run
-	Features    []string // see package feature
+	Features    []string // announced in addition to those of the release; see package feature
+	NotUpgraded bool     // the agent runs the previous release
 	GPUs        []string
 	GPUModels   []string
 	OldGPUs     bool // the agent gives GPUs only to jobs, as release 0.2 does
@@ -89,6 +91,14 @@ func (c *Cluster) NewAgent(n *Node, live *LiveSet) *Agent {
 			Certificate: func() (*tls.Certificate, error) { return n.NodeDir().TLSCertificate() },
 		}),
 	}
+}
+
+func (a *Agent) features() []string {
+	all := append([]string{feature.NodePlanVersion5}, a.Features...)
+	if !a.NotUpgraded {
+		all = append(all, feature.NodePlanVersion6)
+	}
+	return all
 }
 
 // Success returns the exit of a slice that succeeds. parts maps block names to their output.
@@ -180,7 +190,7 @@ func (a *Agent) session(ctx context.Context) error {
 	hello := &v1.Hello{
 		Node: a.Name, BootId: a.BootID, Version: "sim", Capacity: a.Capacity, Program: a.Program, Addresses: a.Addresses,
 		Jobs: a.Jobs, Systems: a.Systems, Gpus: a.GPUs, GpuModels: a.GPUModels, PipelineGpus: !a.OldGPUs, Streams: a.streams, NotEnforced: a.NotEnforced,
-		Workers: a.Workers, Links: !a.NoLinks, Features: a.Features,
+		Workers: a.Workers, Links: !a.NoLinks, Features: a.features(),
 	}
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)
