@@ -214,22 +214,26 @@ BEGAN := $(BEGAN)
 # With a fixed seed, a property test fails only because of the change under test. soak-properties tries other seeds.
 test test-short test-quick: export RAPID_SEED ?= 1
 
+# testall runs `make setup`, `make image` and `make metal` when it reaches a test that needs them.
+.PHONY: testall
+testall:
+	$(GOBUILD) -o bin/ ./tools/testall
+
 .PHONY: test
-test: may-test setup image metal ## run the quick tests, the race detector, and as many long tests as fit in 40 minutes; needs root
-	@exec bin/testall -began $(BEGAN) $(ARGS)
+test: testall ## run the short tests, and then as many others as end within 70 minutes; needs root
+	@exec bin/testall -began $(BEGAN) -budget 70m $(ARGS)
 
 .PHONY: test-short
-test-short: ## run `go test -short ./...`, and count the tests that need more; needs only Go
-	$(GOBUILD) -o bin/ ./tools/testall
-	@exec bin/testall -short $(ARGS)
+test-short: testall ## run `go test -short ./...`; root runs it as a user who has only Go; ARGS="./qemu ./agent/..." selects packages
+	@exec bin/testall -parts short $(ARGS)
 
 .PHONY: test-quick
-test-quick: may-test setup image ## run the quick tests of every package; needs root
-	@exec bin/testall -parts unit $(ARGS)
+test-quick: testall ## run the short and the quick tests of every package; needs root
+	@exec bin/testall -parts short,quick $(ARGS)
 
 .PHONY: test-all
-test-all: may-test setup image metal ## run every test; select parts with ARGS="-parts unit,race" or ARGS="-parts cluster -run media"
-	@exec bin/testall -long all $(ARGS)
+test-all: testall ## run every test; select parts with ARGS="-parts quick,race" or ARGS="-parts cluster -run media"
+	@exec bin/testall $(ARGS)
 
 FAULTS ?= 1000
 SEED ?= $(shell date +%s)
@@ -314,29 +318,40 @@ soak-slurm: may-test setup ## compare COMMANDS=5000 random Slurm commands with S
 # Check the user's privileges first, instead of after minutes of building.
 .PHONY: may-test
 may-test:
-	@mkdir -p bin
-	@$(GOBUILD) -o bin/testall ./tools/testall
-	@bin/testall -check
+	@test "$$(id -u)" = 0 || { echo 'these tests need root: sudo env "PATH=$$PATH" make $(MAKECMDGOALS)' >&2; exit 1; }
 
 # Enabling all tags checks every file, because no file has a negated build constraint.
 ALLTAGS := -tags vm,cluster,bench,$(TAGS)
 
+# $(call timed,NAME) precedes a command, and prints its name and its time.
+timed = @echo "== $(1)"; TIMEFORMAT='== $(1) took %0lR'; time
+
 .PHONY: check
-check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules editors/vscode/node_modules generated check-api ## gofumpt, vet, staticcheck, JavaScript types, import matrix, vocabulary, generated code, API compatibility, licences, known vulnerabilities
+check: ## gofumpt, vet, staticcheck, JavaScript types, import matrix, vocabulary, generated code, API compatibility, licences, known vulnerabilities
+	$(call timed,tools) $(MAKE) --no-print-directory check-tools
+	$(call timed,generated code and API) $(MAKE) --no-print-directory generated check-api
 	@echo "== gofumpt"; out=$$(git ls-files '*.go' | grep -vE '\.pb(\.gw)?\.go$$' | xargs gofumpt -l); \
 	  if [ -n "$$out" ]; then echo "not formatted:"; echo "$$out"; exit 1; fi
 	@if git grep -n -E '^//go:build.*!' -- '*.go'; then echo "these files have negated build constraints, so they are not checked"; exit 1; fi
-	@echo "== vet"; go vet $(ALLTAGS) ./...
+	$(call timed,vet) go vet $(ALLTAGS) ./...
 	@cd examples/flights && go vet ./...
 	@cd tools/kernels && go vet ./...
-	@echo "== staticcheck"; staticcheck $(ALLTAGS) ./...
+	$(call timed,staticcheck) staticcheck $(ALLTAGS) ./...
 	@echo "== JavaScript types"; tools/typecheck/node_modules/.bin/tsc -p tools/typecheck
 	@tools/typecheck/node_modules/.bin/tsc -p tools/typecheck/vscode.json
-	@echo "== Python"; if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory check-python; else echo "skipped: needs micromamba"; fi
-	@echo "== import matrix"; go test -run TestImportMatrix ./tools/imports
-	@echo "== vocabulary"; go test ./tools/vocabulary
+	$(call timed,Python) if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory check-python; else echo "skipped: needs micromamba"; fi
+	@echo "== import matrix"; go test -vet=off -run TestImportMatrix ./tools/imports
+	@echo "== vocabulary"; go test -vet=off -run TestVocabulary ./tools/vocabulary
 	@echo "== licences"; go run ./tools/licences
-	@echo "== known vulnerabilities"; tools/vulncheck.sh $(GOVULNCHECK)
+	$(call timed,known vulnerabilities) tools/vulncheck.sh $(GOVULNCHECK)
+
+GENERATORS := build/bin/buf build/bin/protoc-gen-go build/bin/protoc-gen-go-grpc build/bin/protoc-gen-grpc-gateway build/bin/protoc-gen-openapiv2
+
+# npm and micromamba mostly wait for downloads, so the tools that are written in Go are built meanwhile.
+.PHONY: check-tools
+check-tools:
+	@$(MAKE) -s tools/typecheck/node_modules editors/vscode/node_modules $$(command -v micromamba >/dev/null && echo build/python build/dbt) & trap wait EXIT; \
+	  $(MAKE) -s build/bin/gofumpt build/bin/staticcheck build/bin/apidiff $(GENERATORS) && wait $$!
 
 .PHONY: check-api
 check-api: build/bin/apidiff build/bin/buf ## check that sdk/ and the gRPC API are compatible with the latest release
@@ -359,7 +374,7 @@ generated: generate ## regenerate code and compare it with the committed files
 	@git diff --exit-code -- api $(KERNELS).* || { echo "generated code differs: commit the output of 'make generate'"; exit 1; }
 
 .PHONY: generate
-generate: build/bin/buf build/bin/protoc-gen-go build/bin/protoc-gen-go-grpc build/bin/protoc-gen-grpc-gateway build/bin/protoc-gen-openapiv2 ## regenerate code
+generate: $(GENERATORS) ## regenerate code
 	cd tools/kernels && go run . -pkg kernel -out ../../$(KERNELS).s -stubs ../../$(KERNELS).go
 	go run ./tools/protodeps build
 	buf lint

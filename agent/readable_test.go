@@ -8,9 +8,12 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/tools/testenv"
 )
 
 func TestWaitReadable(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	cmd := exec.Command("cat")
 	in, err := cmd.StdinPipe()
 	if err != nil {

@@ -236,6 +236,9 @@ func TestWrongBinaryIsRejected(t *testing.T) {
 		"dynamic or C": {"/bin/ls", errs.Invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if !strings.HasPrefix(tt.file, dir) {
+				testenv.Needs(t, tt.file)
+			}
 			if _, _, err := readBinary(tt.file, arch.Current()); !errors.Is(err, tt.kind) {
 				t.Errorf("got %v, want kind %s", err, tt.kind)
 			}

@@ -76,6 +76,9 @@ func TestBootArguments(t *testing.T) {
 		Firmware: UEFI, Media: []Media{{CD, "a,b.iso"}, {USB, "stick"}, {SATA, "disk"}},
 		SMBIOS: []string{"one, two"}, FwCfg: map[string]string{"opt/b": "B", "opt/a": "A"},
 	}
+	if err := os.WriteFile(c.varsFile(dir), nil, 0o600); err != nil { // otherwise prepareBoot copies OVMF's variables
+		t.Fatal(err)
+	}
 	if err := c.prepareBoot(dir); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/tools/testenv"
 )
 
 // enrolLeader records the names in its requests, and answers each with err.
@@ -29,6 +30,7 @@ func (l *enrolLeader) Enrol(ctx context.Context, req *apiv1.EnrolRequest, _ ...g
 }
 
 func TestEnrolmentProbesAndOutlastsItsCaller(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	for name, tc := range map[string]struct {
 		answer error
 		want   []string

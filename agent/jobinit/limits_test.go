@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/slurm/job/plain"
+	"github.com/runink/runink/tools/testenv"
 )
 
 // From its first instruction, a child has SLURM_TASK_PID and all of its limits, including the unsafeForSelf limits.
 func TestChildStartsWithItsLimits(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	var children Children
 	for range 50 {
 		r, w, err := os.Pipe()

@@ -8,10 +8,13 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/tools/testenv"
 )
 
 // A process that shares the node's network namespace is not scraped, because the port would belong to the node.
 func TestScrapesStayOutOfTheNodesNetwork(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

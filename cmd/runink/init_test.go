@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/tools/testenv"
 )
 
 // The command that init prints can be pasted into a shell, whatever the file's name.
 func TestInitQuotesFileNames(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	for _, name := range []string{"sales.csv", "Umsätze März (1).csv", "it's.csv", `a\b "c".csv`, "data[1].csv", "a*b.csv", "$HOME;x.csv"} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

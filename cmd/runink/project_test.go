@@ -90,6 +90,7 @@ func TestWatchFollowsSharedFiles(t *testing.T) {
 }
 
 func TestPlanNamesWhatBreaksOutsideTheProject(t *testing.T) {
+	testenv.Needs(t, "git")
 	c := startRealCluster(t)
 	c.mustRun("herd", "put", "dev")
 	enterTaxi(t)

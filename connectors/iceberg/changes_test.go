@@ -210,6 +210,7 @@ func TestChangesThatAreRefused(t *testing.T) {
 //
 //test:covers pipeline/engine/streaming pipeline/state/rowstore
 func TestStreamOfChanges(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	connectortest.InstallConnector(t, "iceberg")
 	from, copied, counts, dir, state := newTable(t, "mode=upsert", "key=id", "operation=op"), newTable(t), newTable(t), t.TempDir(), t.TempDir()
 	from.write(changes + "; insert 1 a; insert 2 a; insert 3 b")

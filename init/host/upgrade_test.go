@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/release"
+	"github.com/runink/runink/tools/testenv"
 )
 
 // upgradeHost is a fake host whose binaries are shell scripts. Its agent becomes ready when the units start,
@@ -113,6 +114,7 @@ func (u *upgradeHost) expectInstalled(content string) {
 }
 
 func TestUpgrade(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpgradeHost(t)
 		u.stage("good new")
@@ -136,6 +138,7 @@ func TestUpgrade(t *testing.T) {
 }
 
 func TestUpgradeRollback(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpgradeHost(t)
 		u.stage("bad new")
@@ -158,6 +161,7 @@ func TestUpgradeRollback(t *testing.T) {
 
 // After a power cut at any point, the host ends up with working binaries.
 func TestUpgradePowerCut(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	for _, content := range []string{"good new", "bad new"} {
 		for _, cut := range []string{"stop " + AgentUnit, "stop " + WatchdogUnit, "start", "--quiet disable", "daemon-reload"} {
 			t.Run(fmt.Sprintf("%s, %s", content, cut), func(t *testing.T) {
@@ -217,6 +221,7 @@ func TestStageRejectsInvalidRelease(t *testing.T) {
 }
 
 func TestReturnToPreviousBinaries(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpgradeHost(t)
 		previous, err := release.HashFile(u.Programs.Runink)

@@ -118,7 +118,7 @@ func TestPartitionsOfAJobThatNeverStarted(t *testing.T) {
 func TestReleaseChoosesTheDirectoryOfAnAllocation(t *testing.T) {
 	for release, want := range map[string]bool{plain.Release2205: true, plain.Release2411: false} {
 		a, dir := startAgent(t, &recordingAgent{release: release}), t.TempDir()
-		a.run(t, "salloc -D "+dir+" true", "") // This agent accepts the job, but cannot start it.
+		a.run(t, "salloc -D "+dir+" /proc/self/exe", "") // This agent accepts the job, but cannot start it.
 		if sent, _ := a.requests(); len(sent) != 1 || (sent[0].Spec.WorkDir == dir) != want {
 			t.Errorf("release %s submitted %v; want the directory of -D: %t", release, sent, want)
 		}

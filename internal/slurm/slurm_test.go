@@ -152,6 +152,7 @@ func TestOptionNamesAreUnique(t *testing.T) {
 }
 
 func TestEveryCommandGetsALink(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	out, err := exec.Command("sh", "-c", `../../tools/packages/slurm-links.sh "$0" .. && ls "$0"`, t.TempDir()).CombinedOutput()
 	if err != nil || !slices.Equal(strings.Fields(string(out)), job.Commands()) {
 		t.Errorf("slurm-links.sh: error %v, created\n%s\nwant %v", err, out, job.Commands())

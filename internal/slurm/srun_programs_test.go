@@ -19,6 +19,7 @@ func TestMain(m *testing.M) {
 }
 
 func writePrograms(t *testing.T, files map[string]string) {
+	testenv.Needs(t, testenv.Shell)
 	for name, text := range files {
 		if err := os.WriteFile(name, []byte("#!/bin/sh\n"+text+"\n"), 0o755); err != nil {
 			t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/runink/runink/agent/jobinit"
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/tools/testenv"
 )
 
 func reapChildren(t *testing.T) *jobinit.Children {
@@ -91,6 +92,7 @@ func (a *recordingAgent) RecordStep(context.Context, *v1.RecordStepRequest) (*v1
 }
 
 func TestNoticesAboutEarlierBehaviour(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	srun := startJob(t, 1, 1)
 	for options, want := range map[string]string{
 		"-c2":               "runs 4 tasks; set --ntasks=2",
@@ -107,6 +109,7 @@ func TestNoticesAboutEarlierBehaviour(t *testing.T) {
 }
 
 func TestStepsOnSeveralNodes(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	const where = "echo $SLURMD_NODENAME.$SLURM_LOCALID"
 	srun := startJob(t, 2, 2, 1)
 	for _, c := range []struct{ options, script, want string }{
@@ -164,6 +167,7 @@ func TestStepsOnSeveralNodes(t *testing.T) {
 }
 
 func TestConcurrentStepsUseFreeNodesAndGPUs(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	srun := startJob(t, 1, 1)
 	var steps sync.WaitGroup
 	for range 4 {
@@ -178,6 +182,7 @@ func TestConcurrentStepsUseFreeNodesAndGPUs(t *testing.T) {
 }
 
 func TestConcurrentStepsSpreadAcrossNodes(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	for _, options := range []string{"-N1 -n1", "-n1 --overlap", "-N1 -n2 --exact"} {
 		t.Run(options, func(t *testing.T) {
 			srun := startJob(t, 1, 1, 1)
@@ -215,6 +220,7 @@ func TestProcessMapping(t *testing.T) {
 }
 
 func TestSteps(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	const pmi = `ask() { echo "cmd=$*" >&$PMI_FD; read -r answer <&$PMI_FD; }; ask init pmi_version=1; `
 	for name, c := range map[string]struct {
 		options, script, stdin, want string
@@ -250,6 +256,7 @@ func TestSteps(t *testing.T) {
 }
 
 func TestStepsWaitForFreeCPUs(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	srun := startJob(t, 2)
 	var steps sync.WaitGroup
 	for range 4 {

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/pipeline/bundle"
 	"github.com/runink/runink/pipeline/format/arrow"
 	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/tools/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -61,6 +62,7 @@ func serve(fault string) error {
 }
 
 func TestPrograms(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -87,6 +89,7 @@ func TestPrograms(t *testing.T) {
 
 // A cluster retries a slice unless its error is Invalid.
 func TestCrashesCanBeRetried(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +104,7 @@ func TestCrashesCanBeRetried(t *testing.T) {
 }
 
 func TestExitStatusAfterLastAnswer(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/pipeline/tasks/taskstest"
+	"github.com/runink/runink/tools/testenv"
 )
 
 // graphSteps select the next nodes from the nodes r(n, depth) and the edges e(a, b).
@@ -65,6 +66,7 @@ func TestRecursionOverRandomGraphs(t *testing.T) {
 
 //test:covers pipeline/engine/loop.go pipeline/operator pipeline/spill
 func TestLargeRecursions(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	const walk = `WITH RECURSIVE e AS (SELECT i AS id, %s AS parent FROM range(1, %d) s(i)),
 		r(n) AS (SELECT 0 %s SELECT id FROM e JOIN r ON parent = n) SELECT count(n) FROM r`
 	for name, c := range map[string]struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/pipeline/llm/chat"
 	"github.com/runink/runink/pipeline/llm/llmtest"
 	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/tools/testenv"
 )
 
 const versionContract = `{apiVersion: v3.1.0, kind: DataContract, id: version, version: 1.0.0, status: active, schema: [{name: version, properties: [
@@ -129,10 +130,10 @@ var incrementalCases = []string{
 // and the memory change.
 func TestIncrementalResultsEqualBatchResults(t *testing.T) {
 	for i, step := range incrementalCases {
-		if testing.Short() && i > 0 {
-			break
-		}
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			if i > 0 {
+				testenv.Needs(t, testenv.Time)
+			}
 			t.Parallel()
 			t.Log(step)
 			stream, batch, random, rows := newPipelineDir(t), newPipelineDir(t), rand.New(rand.NewPCG(1, uint64(i))), 0

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// costsFile lets a fresh clone fit the long tests into its budget. It is checked in.
+// costsFile lets a fresh clone fit tasks into its budget. It is checked in.
 const costsFile = "tools/testall/costs.txt"
 
-const costsHeader = "# Each long test's share of the elapsed time, on two CPUs. `bin/testall -write-costs` updates this file.\n"
+const costsHeader = "# Each task's share of the elapsed time, on two CPUs of slowness 1. `bin/testall -write-costs` updates this file.\n"
 
-// unknownCost is assumed for a test that has not been measured.
-const unknownCost = 2 * time.Minute
+// linkCost is the estimated cost of building a package's tests, once its dependencies are compiled.
+const linkCost = 2 * time.Second
 
-// costs holds the cost of each long test, by name.
+// costs holds the measured cost of each task, by name, on a machine of slowness 1.
 type costs map[string]time.Duration
 
-func (c costs) of(l longTest) time.Duration {
-	if cost, ok := c[l.name()]; ok {
+func (c costs) of(k task) time.Duration {
+	if cost, ok := c[k.name()]; ok {
 		return cost
 	}
-	return unknownCost
+	return linkCost + time.Duration(len(k.tests))*partNamed(k.part).perTest
 }
 
 func readCosts(file string) (costs, error) {
@@ -41,12 +41,12 @@ func readCosts(file string) (costs, error) {
 	return c, err
 }
 
-// write stores the entries for tests, which drops the entries of deleted tests.
-func (c costs) write(file string, tests []longTest) error {
+// write stores the entries for tasks, which drops the entries of deleted tests.
+func (c costs) write(file string, tasks []task) error {
 	var text strings.Builder
-	for _, l := range tests {
-		if cost, ok := c[l.name()]; ok {
-			fmt.Fprintln(&text, l.name(), cost)
+	for _, k := range tasks {
+		if cost, ok := c[k.name()]; ok {
+			fmt.Fprintln(&text, k.name(), cost)
 		}
 	}
 	return os.WriteFile(file, []byte(costsHeader+text.String()), 0o644)

@@ -3,17 +3,16 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -31,16 +30,15 @@ type fuzzPackage struct {
 	binary      string // set by buildFuzz
 }
 
-// fuzz runs every fuzz target of every module.
+// fuzz runs the fuzz targets of the tasks.
 //
 // `go test -fuzz` handles one package and one target at a time and instruments all dependencies, which takes minutes
 // to compile. So fuzz first builds the test binaries in bulk and instruments only the project's own packages, which
-// are what the targets test. It then runs one target per CPU. Everything runs at low priority, because the tests
-// running alongside have deadlines.
-func fuzz(ctx context.Context, t *tally, _ []longTest) error {
-	pkgs, err := fuzzPackages()
-	if err != nil {
-		return err
+// are what the targets test. It then runs one package per CPU.
+func fuzz(ctx context.Context, t *tally, batch []task) error {
+	var pkgs []*fuzzPackage
+	for _, k := range batch {
+		pkgs = append(pkgs, &fuzzPackage{module: moduleOf(k.pkg + "/"), dir: k.pkg, targets: k.tests})
 	}
 	bin, err := os.MkdirTemp("", "fuzz-")
 	if err != nil {
@@ -57,30 +55,34 @@ func fuzz(ctx context.Context, t *tally, _ []longTest) error {
 		return err
 	}
 
-	free := make(chan struct{}, runtime.NumCPU())
-	var wg sync.WaitGroup
-	var mu sync.Mutex // guards failed
-	var failed []error
+	var g errgroup.Group
+	g.SetLimit(runtime.NumCPU())
 	for _, p := range pkgs {
-		for _, target := range p.targets {
-			free <- struct{}{}
-			wg.Go(func() {
-				defer func() { <-free }()
-				events, err := fuzzTarget(ctx, p, target, strings.TrimSpace(string(cache)))
-				reported, readErr := t.read(bytes.NewReader(events), source{prefix: "(fuzz) "})
-				mu.Lock()
-				defer mu.Unlock()
-				if readErr != nil {
-					failed = append(failed, readErr)
-				}
-				if err != nil && reported == 0 {
-					failed = append(failed, fmt.Errorf("%s %s: %w", p.dir, target, err))
-				}
-			})
+		g.Go(func() error { return p.run(ctx, t, strings.TrimSpace(string(cache))) })
+	}
+	return g.Wait()
+}
+
+// run reports its targets together, so that a package that was stopped does not count as finished.
+func (p *fuzzPackage) run(ctx context.Context, t *tally, cache string) error {
+	var events bytes.Buffer
+	var failure error
+	for _, target := range p.targets {
+		out, err := fuzzTarget(ctx, p, target, cache)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		events.Write(out)
+		if err != nil {
+			failure = fmt.Errorf("%s %s: %w", p.dir, target, err)
+			break
 		}
 	}
-	wg.Wait()
-	return errors.Join(failed...)
+	reported, err := t.read(&events, source{prefix: prefixOf(partFuzz)})
+	if err == nil && reported == 0 {
+		return failure
+	}
+	return err
 }
 
 // fuzzTarget runs one target and returns its events in the format of `go test -json`. As with `go test -fuzz`, a
@@ -88,7 +90,7 @@ func fuzz(ctx context.Context, t *tally, _ []longTest) error {
 func fuzzTarget(ctx context.Context, p *fuzzPackage, target, cache string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fuzzTime+fuzzGracePeriod)
 	defer cancel()
-	cmd := command(ctx, p.dir, "nice", "go", "tool", "test2json", "-t", "-p", p.importPath(), p.binary,
+	cmd := command(ctx, p.dir, "go", "tool", "test2json", "-t", "-p", p.importPath(), p.binary,
 		"-test.v=test2json", "-test.paniconexit0", "-test.run=^$", "-test.fuzz=^"+target+"$",
 		"-test.fuzztime="+fuzzTime.String(), "-test.parallel=1",
 		"-test.fuzzcachedir="+filepath.Join(cache, "fuzz", p.importPath()))
@@ -128,37 +130,12 @@ func buildFuzz(ctx context.Context, pkgs []*fuzzPackage, bin string) error {
 		if err := os.MkdirAll(g.out, 0o755); err != nil {
 			return err
 		}
-		args := []string{"go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-gcflags=" + modulePath + "/...=-d=libfuzzer", "-o", g.out + "/"}
-		if out, err := command(ctx, g.module, "nice", append(args, members[g]...)...).CombinedOutput(); err != nil {
+		args := []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-gcflags=" + modulePath + "/...=-d=libfuzzer", "-o", g.out + "/"}
+		if out, err := command(ctx, g.module, "go", append(args, members[g]...)...).CombinedOutput(); err != nil {
 			return fmt.Errorf("build fuzz targets: %w\n%s", err, out)
 		}
 	}
 	return nil
-}
-
-var fuzzFunc = regexp.MustCompile(`^(.*_test\.go):func (Fuzz[A-Za-z0-9_]+)\(`)
-
-// fuzzPackages finds the fuzz targets in tracked and untracked files that git does not ignore.
-func fuzzPackages() ([]*fuzzPackage, error) {
-	out, err := exec.Command("git", "grep", "--untracked", "-E", `^func Fuzz[A-Za-z0-9_]+\(`, "--", "*_test.go").Output()
-	if err != nil {
-		return nil, fmt.Errorf("find fuzz targets: %w", err)
-	}
-	var pkgs []*fuzzPackage
-	for line := range strings.Lines(string(out)) {
-		m := fuzzFunc.FindStringSubmatch(line)
-		if m == nil {
-			return nil, fmt.Errorf("find fuzz targets: unexpected line %q", line)
-		}
-		dir := filepath.Dir(m[1])
-		i := slices.IndexFunc(pkgs, func(p *fuzzPackage) bool { return p.dir == dir })
-		if i < 0 {
-			pkgs = append(pkgs, &fuzzPackage{module: moduleOf(m[1]), dir: dir})
-			i = len(pkgs) - 1
-		}
-		pkgs[i].targets = append(pkgs[i].targets, m[2])
-	}
-	return pkgs, nil
 }
 
 // moduleOf returns the module that contains file.

@@ -24,7 +24,7 @@ func TestExamplesOfHelp(t *testing.T) {
 }
 
 func TestBadFlags(t *testing.T) {
-	for name, args := range map[string][]string{"unknown part": {"-parts", "unit,units"}, "unknown flag": {"-part", "unit"}, "an argument": {"unit"}, "invalid -turn": {"-turn", "0"}, "invalid -long": {"-long", "every"}, "invalid -run": {"-run", "("}} {
+	for name, args := range map[string][]string{"unknown part": {"-parts", "quick,units"}, "unknown flag": {"-part", "unit"}, "an argument": {"unit"}, "invalid -budget": {"-budget", "-1m"}, "invalid -select": {"-select", "every"}, "invalid -run": {"-run", "("}} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := parse(args, io.Discard); !errors.Is(err, errs.Invalid) || errs.HintOf(err) == "" {
 				t.Errorf("%v, hint %q", err, errs.HintOf(err))

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 )
 
-// recentCommits is the distance from HEAD to the default base. CI does not know which commit it tested last, and gets
-// many commits at once.
-const recentCommits = 100
+// recentWork is how much older than HEAD the default base is. CI does not know which commit it tested last, and gets
+// the commits of several hours at once.
+const recentWork = 6 * time.Hour
 
 // history is what git says about the changes since a base commit.
 type history struct {
@@ -21,13 +21,15 @@ type history struct {
 
 // readHistory reads the history since base, which may be empty for the default.
 func readHistory(ctx context.Context, root, base string) (history, error) {
-	out, err := git(ctx, root, "rev-list", "--first-parent", "--max-count="+strconv.Itoa(recentCommits+1), "HEAD")
+	out, err := git(ctx, root, "log", "--first-parent", "--format=%H %ct")
 	if err != nil {
 		return history{}, err
 	}
-	recent := strings.Fields(out)
+	head, _, _ := strings.Cut(out, " ")
 	if base == "" {
-		base = recent[len(recent)-1]
+		if base, err = defaultBase(out); err != nil {
+			return history{}, err
+		}
 	}
 	out, err = git(ctx, root, "rev-parse", "--verify", "--end-of-options", base+"^{commit}")
 	if err != nil {
@@ -46,7 +48,24 @@ func readHistory(ctx context.Context, root, base string) (history, error) {
 	if err != nil {
 		return history{}, err
 	}
-	return history{head: recent[0], commits: append(strings.Fields(descendants), base), files: splitAtNUL(changed + untracked)}, nil
+	return history{head: head, commits: append(strings.Fields(descendants), base), files: splitAtNUL(changed + untracked)}, nil
+}
+
+// defaultBase returns the latest commit that is recentWork older than HEAD, or else the first commit. Each line of
+// log has a commit and its time, starting with HEAD.
+func defaultBase(log string) (base string, err error) {
+	var newest int64
+	for line := range strings.Lines(log) {
+		var seconds int64
+		if _, err := fmt.Sscan(line, &base, &seconds); err != nil {
+			return "", fmt.Errorf("read git's log: %q: %w", line, err)
+		}
+		newest = max(newest, seconds)
+		if time.Duration(newest-seconds)*time.Second >= recentWork {
+			break
+		}
+	}
+	return base, nil
 }
 
 func splitAtNUL(s string) []string {
@@ -58,9 +77,9 @@ func (h history) includes(commit string) bool {
 	return commit != "" && slices.ContainsFunc(h.commits, func(full string) bool { return strings.HasPrefix(full, commit) })
 }
 
-// touches reports whether a file that the test covers has changed.
-func (h history) touches(l longTest) bool {
-	for _, pattern := range l.covers {
+// touches reports whether a file that the task covers has changed.
+func (h history) touches(k task) bool {
+	for _, pattern := range k.covers {
 		if slices.ContainsFunc(h.files, func(file string) bool { return covered(pattern, file) }) {
 			return true
 		}

@@ -1,19 +1,19 @@
 // Testall runs the project's tests and reports how long they took. Its last line is "N passed, N failed, N skipped".
 // docs/develop/testing.md describes the kinds of tests.
 //
-//	bin/testall                    # the tests that every commit must pass
-//	bin/testall -long all          # every test
-//	bin/testall -parts unit,vm     # selected parts
+//	bin/testall                    # every test
+//	bin/testall -budget 70m        # the short tests, and those that fit
+//	bin/testall -parts short,vm    # selected parts
 //
-// The parts in parts.go always run in full. They are followed by the long tests (long.go) that are selected
-// (choose.go), and the long tests that pass are recorded in this checkout (record.go).
+// The short tests always run in full. The other parts (parts.go) consist of tasks (task.go), which run in order of
+// priority while there is time (schedule.go). The tasks that pass are recorded in this checkout (record.go).
 //
 // A system test that fails is retried once at the end, on its own (see retry.go). If the retry passes, the test
 // counts as passed, and the summary lists it as flaky with the output of its first failure.
 //
 // Tests and subtests are counted alike. A package that fails without a failing test, because of a build error, panic
 // or timeout, counts as one failure. When all parts run, a required test (see required.go) also counts as a failure
-// if it was skipped, or if it did not run and was not deliberately left out.
+// if it was skipped, or if it did not run and was not deliberately omitted.
 package main
 
 import (
@@ -24,7 +24,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
 
@@ -38,9 +37,6 @@ func main() {
 	if errors.Is(err, flag.ErrHelp) {
 		return
 	}
-	if err == nil && o.short {
-		os.Exit(runShort(ctx, newTally(os.Stdout, o.verbose)))
-	}
 	if err == nil && !o.list && !o.writeCosts {
 		err = checkPrivileges(os.Geteuid(), o.chosen)
 	}
@@ -48,67 +44,62 @@ func main() {
 		fmt.Fprintf(os.Stderr, "testall: %v\nhint: %s\n", err, errs.HintOf(err))
 		os.Exit(2)
 	}
-	long, err := newLongRun(ctx, ".", o.since)
+	c, err := newCatalog(ctx, ".", o.since)
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "testall: find the long tests: %v\n", err)
+		fmt.Fprintf(os.Stderr, "testall: find the tests: %v\n", err)
 		os.Exit(2)
 	}
 	switch {
-	case o.check:
 	case o.list:
-		chosen, _ := long.pick(o, 0)
-		for _, l := range chosen {
-			fmt.Printf("%s: %s\n", l.name(), long.status(l))
+		queue, _ := c.queue(o, c.tasks)
+		for _, k := range queue {
+			fmt.Printf("%s: %s\n", k.name(), c.status(k))
 		}
 	case o.writeCosts:
-		if err := long.costs.write(costsFile, long.all); err != nil {
+		if err := c.costs.write(costsFile, c.tasks); err != nil {
 			fmt.Fprintf(os.Stderr, "testall: %v\n", err)
 			os.Exit(2)
 		}
 	default:
-		os.Exit(runTests(ctx, o, long))
+		os.Exit(runTests(ctx, o, c))
 	}
 }
 
 // runTests runs the selected tests, and returns the exit status.
-func runTests(ctx context.Context, o options, long *longRun) int {
+func runTests(ctx context.Context, o options, c *catalog) int {
 	t := newTally(os.Stdout, o.verbose)
-	runParts(ctx, t, o.chosen, long.all)
-	chosen, left := long.pick(o, time.Since(o.began))
-	t.leftOut = left
-	long.run(ctx, t, chosen)
-	limit := retryTimeout
-	if o.long != longBudget {
-		limit *= maxRetries
+	if before := time.Since(o.began); before > time.Minute {
+		t.recordTime("before the tests", before)
 	}
-	t.runRetries(ctx, limit)
-	if err := long.save(t, time.Now()); err != nil {
+	tasks := c.tasks
+	if slices.Contains(o.chosen, partShort) {
+		runShort(ctx, t, o.packages)
+		tasks = withoutShortTests(tasks, t.deferred)
+	}
+	s := newSchedule(c, o, measureSlowness())
+	s.run(ctx, t, tasks)
+	t.runRetries(ctx, s.retryLimit())
+	if ctx.Err() != nil {
+		t.failPart("all", context.Cause(ctx))
+	}
+	if err := c.save(t, s.finished, time.Now()); err != nil {
 		t.failPart("record", err)
 	}
 	t.recordTime("in total", time.Since(o.began))
-	missing := func(name string) bool { return !slices.Contains(o.chosen, name) }
-	return t.summary(requiredTests, !slices.ContainsFunc(partNames(), missing) && o.run.String() == "")
+	if !o.asksForEverything() {
+		return t.summary(nil, false)
+	}
+	return t.summary(requiredTests, true)
 }
 
-// runParts runs the selected parts, except those that consist of long tests.
-func runParts(ctx context.Context, t *tally, chosen []string, long []longTest) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	for _, p := range parts {
-		if p.run == nil || !slices.Contains(chosen, p.name) {
-			running.Wait() // a part may overlap only with the next part in the list
-			continue
-		}
-		t.print(fmt.Sprintf("== %s: %s\n", p.name, p.what))
-		running.Go(func() {
-			start := time.Now()
-			if err := p.run(ctx, t, long); err != nil {
-				t.failPart(p.name, err)
-			}
-			t.recordTime(p.name, time.Since(start))
-		})
-		if !p.withNext {
-			running.Wait()
-		}
+func runShort(ctx context.Context, t *tally, packages []string) {
+	if len(packages) == 0 {
+		packages = []string{"./..."}
 	}
+	t.print("== " + partShort + "\n")
+	start := time.Now()
+	if err := short(ctx, t, packages); err != nil {
+		t.failPart(partShort, err)
+	}
+	t.recordTime(partShort, time.Since(start))
 }

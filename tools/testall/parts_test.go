@@ -2,10 +2,8 @@ package main
 
 import (
 	"errors"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,44 +12,15 @@ import (
 	"github.com/runink/runink/tools/testenv"
 )
 
-// A search that fails or finds nothing is an error. Otherwise a part without tests would count as passed.
-func TestTaggedPackages(t *testing.T) {
-	testenv.Needs(t, "git")
-	t.Run("ours", func(t *testing.T) {
-		dirs, err := taggedPackages(t.Context(), filepath.Join("..", ".."), "vm")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, want := range []string{"./slice/keeper", "./netpol"} {
-			if !slices.Contains(dirs, want) {
-				t.Errorf("%s is not in %v", want, dirs)
-			}
-		}
-	})
-	t.Run("no such tag", func(t *testing.T) {
-		dirs, err := taggedPackages(t.Context(), filepath.Join("..", ".."), "no"+"such")
-		if err == nil || !strings.Contains(err.Error(), "tag nosuch") {
-			t.Errorf("%v, %v", dirs, err)
-		}
-	})
-	t.Run("git fails", func(t *testing.T) {
-		t.Setenv("GIT_CEILING_DIRECTORIES", os.TempDir())
-		dirs, err := taggedPackages(t.Context(), t.TempDir(), "vm")
-		if err == nil || !strings.Contains(err.Error(), "not a git repository") {
-			t.Errorf("%v, %v", dirs, err)
-		}
-	})
-}
-
 func TestCheckPrivileges(t *testing.T) {
 	for name, tt := range map[string]struct {
 		uid    int
 		chosen []string
 		ok     bool
 	}{
-		"root, everything":                      {0, []string{"unit", "fuzz", "vm", "cluster", "bench"}, true},
-		"unprivileged user, everything":         {1000, []string{"unit", "fuzz", "vm", "cluster", "bench"}, false},
-		"unprivileged user, unit":               {1000, []string{"unit"}, false},
+		"root, everything":                      {0, []string{"quick", "fuzz", "vm", "cluster", "bench"}, true},
+		"unprivileged user, everything":         {1000, []string{"quick", "fuzz", "vm", "cluster", "bench"}, false},
+		"unprivileged user, quick":              {1000, []string{"quick"}, false},
 		"unprivileged user, unprivileged parts": {1000, []string{"fuzz", "vm", "cluster"}, true},
 		"unprivileged user, the fuzz tests":     {1000, []string{"fuzz"}, true},
 	} {
@@ -63,30 +32,15 @@ func TestCheckPrivileges(t *testing.T) {
 				}
 				return
 			}
-			if !errors.Is(err, errs.Denied) || !strings.Contains(err.Error(), "root is required for unit") {
+			if !errors.Is(err, errs.Denied) || !strings.Contains(err.Error(), "root is required for quick") {
 				t.Errorf("got %v", err)
 			}
-			for _, want := range []string{"sudo", "make test", "-parts fuzz,vm,cluster"} {
+			for _, want := range []string{"sudo", "make test", "-parts short,fuzz,vm,cluster"} {
 				if !strings.Contains(errs.HintOf(err), want) {
 					t.Errorf("the hint does not contain %q: %s", want, errs.HintOf(err))
 				}
 			}
 		})
-	}
-}
-
-// An unprivileged user who runs make test gets the error before the image is built.
-func TestMakeTestChecksPrivilegesFirst(t *testing.T) {
-	testenv.Needs(t, "make")
-	cmd := exec.CommandContext(t.Context(), "make", "-n", "test")
-	cmd.Dir = filepath.Join("..", "..")
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	asks, builds := strings.Index(string(out), "testall -check"), strings.Index(string(out), "bin/runink-image -binary")
-	if asks < 0 || builds < asks {
-		t.Errorf("the privilege check does not precede the build (%d, %d):\n%s", asks, builds, out)
 	}
 }
 
@@ -129,20 +83,6 @@ func TestRequiredTestsExist(t *testing.T) {
 			t.Errorf("%s: the package has no such test; it exists in %v", p.test, in)
 		case strings.HasPrefix(test, "Fuzz") != strings.HasPrefix(p.test, "(fuzz) "):
 			t.Errorf("%s: the (fuzz) prefix must be used for fuzz targets and only for them", p.test)
-		}
-	}
-}
-
-func TestShardsMatchEachNameOnce(t *testing.T) {
-	for _, name := range []string{"TestAudit", "TestHerds", "TestIdle", "TestRuns", "TestWeb", "Test_x", "FuzzPlan", "ExampleServer"} {
-		matches := 0
-		for _, pattern := range shards {
-			if regexp.MustCompile(pattern).MatchString(name) {
-				matches++
-			}
-		}
-		if matches != 1 {
-			t.Errorf("%s is in %d shards", name, matches)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (in *eventReader) event(e *event) {
 		fmt.Fprint(in.out, e.Output)
 		return
 	}
-	pkg := strings.TrimPrefix(e.Package, modulePath+"/")
+	pkg := toDirectories.Replace(e.Package)
 	p := in.packages[pkg]
 	if p == nil {
 		p = &packageRun{importPath: e.Package}
@@ -135,6 +135,10 @@ func (in *eventReader) endTest(name string, test *testRun, e *event) {
 	if e.Test == test.name {
 		test.result, in.seconds[name] = e.Action, e.Elapsed
 	}
+	if e.Action == "skip" && in.prefix == prefixOf(partShort) {
+		in.deferred = append(in.deferred, deferredTest{toDirectories.Replace(e.Package), e.Test, skipReason(text)})
+		return
+	}
 	test.note(e.Test, e.Action)
 	test.note(name, e.Action)
 	switch e.Action {
@@ -160,7 +164,7 @@ func (in *eventReader) endTest(name string, test *testRun, e *event) {
 func (in *eventReader) endPackage(pkg string, p *packageRun, e *event) {
 	delete(in.packages, pkg)
 	name := in.prefix + pkg
-	in.tally.packages = append(in.tally.packages, packageTime{name, e.Elapsed})
+	in.packageSeconds[name] += e.Elapsed
 	blamed := slices.ContainsFunc(p.tests, func(t *testRun) bool { return t.failed > 0 })
 	var own results // package-level failure: a timeout, or a failure that no test accounts for
 	if e.Action == "fail" && (!blamed || strings.Contains(p.unfinishedOutput(), "panic: test timed out")) {

@@ -13,18 +13,18 @@ import (
 	"time"
 )
 
-// recordFile records when and at which commit each long test last passed. It belongs to one checkout.
-const recordFile = "build/long-tests.txt"
+// recordFile records when and at which commit each task last passed. It belongs to one checkout.
+const recordFile = "build/test-record.txt"
 
-// failedDigest replaces the digest of a test whose last run failed.
+// failedDigest replaces the digest of a task whose last run failed.
 const failedDigest = "failed"
 
-const recordHeader = `# Where each long test last passed. bin/testall writes this file.
-# Columns: package, test, time, commit, digest of the covered files, cost of the test, and how many of its
+const recordHeader = `# Where each task last passed. bin/testall writes this file.
+# Columns: name (two words), time, commit, digest of the covered files, cost, and how many of its
 # recorded passes needed a retry, if any did.
 `
 
-// pass describes the most recent passing run of a long test.
+// pass describes the most recent passing run of a task.
 type pass struct {
 	at     time.Time
 	commit string
@@ -35,7 +35,7 @@ type pass struct {
 	retries int
 }
 
-// record maps each long test's name to its most recent pass.
+// record maps each task's name to its most recent pass.
 type record map[string]pass
 
 // readTable calls parse with the columns of each line, except for comments. A missing file has no lines.
@@ -74,13 +74,13 @@ func readRecord(file string) (record, error) {
 	return r, err
 }
 
-// write stores the entries for tests, which drops the entries of deleted tests.
-func (r record) write(file string, tests []longTest) error {
+// write stores the entries for tasks, which drops the entries of deleted tests.
+func (r record) write(file string, tasks []task) error {
 	text := bytes.NewBufferString(recordHeader)
 	w := tabwriter.NewWriter(text, 0, 0, 2, ' ', 0)
-	for _, l := range tests {
-		if p, ok := r[l.name()]; ok {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s", l.pkg, l.test, p.at.UTC().Format(time.RFC3339), p.commit, p.digest, p.cost)
+	for _, k := range tasks {
+		if p, ok := r[k.name()]; ok {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s", k.name(), p.at.UTC().Format(time.RFC3339), p.commit, p.digest, p.cost)
 			if p.retries > 0 {
 				fmt.Fprintf(w, "\t%d", p.retries)
 			}

@@ -87,6 +87,7 @@ func (t *tally) runRetries(ctx context.Context, limit time.Duration) {
 		err := first.retry(ctx, second)
 		if err == nil && second.failed == 0 && second.passed > 0 {
 			t.add(&second.results)
+			t.deferred = append(t.deferred, second.deferred...)
 			t.flaky = append(t.flaky, failure{first.name, first.text()})
 			continue
 		}
@@ -103,7 +104,7 @@ func (t *tally) runRetries(ctx context.Context, limit time.Duration) {
 		last := &t.failures[len(t.failures)-1]
 		last.text += "    It failed again when retried on its own:\n" + second.text()
 	}
-	t.recordTime("again", time.Since(began))
+	t.recordTime("retries", time.Since(began))
 }
 
 // text returns the output of all failures.

@@ -165,7 +165,7 @@ func TestSecondTries(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var out strings.Builder
 			tl := newTally(&out, false)
-			s := suite{dir: fixtureModule(t, tt.pkgs...), flags: []string{"-vet=off", "-count=1"}, isSystem: tt.isSystem}
+			s := suite{dir: fixtureModule(t, tt.pkgs...), isSystem: tt.isSystem}
 			if err := s.test(t.Context(), tl, "./..."); err != nil {
 				t.Fatal(err)
 			}
@@ -198,9 +198,9 @@ func TestSecondTries(t *testing.T) {
 	}
 }
 
-// Every package in the unit part that boots machines must be in unitSystemPackages, and every package in that list
+// Every package whose untagged tests boot machines must be in systemPackages, and every package in that list
 // must exist.
-func TestUnitSystemPackages(t *testing.T) {
+func TestSystemPackages(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	list := command(t.Context(), filepath.Join("..", ".."), "go", "list", "-f",
 		`{{.ImportPath}} {{.Dir}}{{range .TestGoFiles}} {{.}}{{end}}{{range .XTestGoFiles}} {{.}}{{end}}`, "./...")
@@ -219,12 +219,12 @@ func TestUnitSystemPackages(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if boots.Match(text) && !slices.Contains(unitSystemPackages, pkg) {
-				t.Errorf("%s in %s boots machines, but the package is not in unitSystemPackages", file, pkg)
+			if boots.Match(text) && !slices.Contains(systemPackages, pkg) {
+				t.Errorf("%s in %s boots machines, but the package is not in systemPackages", file, pkg)
 			}
 		}
 	}
-	for _, pkg := range unitSystemPackages {
+	for _, pkg := range systemPackages {
 		if !exists[pkg] {
 			t.Errorf("package %s does not exist", pkg)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,38 +17,34 @@ import (
 type tally struct {
 	out     io.Writer
 	verbose bool
-	leftOut []leftOut
+	omitted []omission
 
 	mu sync.Mutex // guards out and the fields below
 	results
-	retries       []*pendingRetry // see runRetries
-	flaky         []failure       // tests that passed on retry, with the output of the first failure
-	noRetryReason string          // why the queued retries were not run
-	times         []string
-	packages      []packageTime
-	seconds       map[string]float64 // duration of each top-level test, by full name
+	retries        []*pendingRetry // see runRetries
+	flaky          []failure       // tests that passed on retry, with the output of the first failure
+	noRetryReason  string          // why the queued retries were not run
+	times          []string
+	deferred       []deferredTest
+	packageSeconds map[string]float64 // duration of each package that has finished, by full name
+	seconds        map[string]float64 // duration of each top-level test, by full name
 }
 
-// leftOut is a long test that was not selected.
-type leftOut struct {
-	longTest
+// omission is a task that was not started, or was stopped.
+type omission struct {
+	task
 	why string
 }
 
-type packageTime struct {
-	name    string
-	seconds float64
-}
-
 const (
-	slowestPackageCount = 12 // number of package times to print at the end
-	slowTestSeconds     = 10 // a passing test is printed if it takes at least this many seconds
-	lastLines           = 40 // lines of a failed test's output to repeat at the end
-	maxCauseLines       = 10 // earlier lines to keep as well, if the test itself logged them
+	slowestCount    = 20 // number of packages, and of tests, whose times are printed at the end
+	slowTestSeconds = 10 // a passing test is printed if it takes at least this many seconds
+	lastLines       = 40 // lines of a failed test's output to repeat at the end
+	maxCauseLines   = 10 // earlier lines to keep as well, if the test itself logged them
 )
 
 func newTally(out io.Writer, verbose bool) *tally {
-	return &tally{out: out, verbose: verbose, seconds: map[string]float64{}}
+	return &tally{out: out, verbose: verbose, seconds: map[string]float64{}, packageSeconds: map[string]float64{}}
 }
 
 func (t *tally) print(text string) {
@@ -103,16 +100,24 @@ func abbreviate(text string) string {
 	return strings.Join(append(kept, lines[cut:]...), "")
 }
 
+func (t *tally) printSlowest(what string, seconds map[string]float64) {
+	names := slices.SortedFunc(maps.Keys(seconds), func(a, b string) int { return cmp.Compare(seconds[b], seconds[a]) })
+	fmt.Fprintf(t.out, "\nslowest %s:\n", what)
+	for _, name := range names[:min(slowestCount, len(names))] {
+		fmt.Fprintf(t.out, "  %6.1f s %s\n", seconds[name], name)
+	}
+}
+
 func (t *tally) recordTime(part string, d time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	fmt.Fprintf(t.out, "== %s took %s\n", part, d.Round(time.Second))
-	t.times = append(t.times, fmt.Sprintf("  %-26s %s", part, d.Round(time.Second)))
+	t.times = append(t.times, fmt.Sprintf("  %-44s %s", part, d.Round(time.Second)))
 }
 
 // summary prints the required tests, times, skips, failures and counts, and returns the exit status. allParts means
 // that every part was selected. In that case, a required test that was skipped or did not run counts as a failure,
-// unless it was deliberately left out.
+// unless it was deliberately omitted.
 func (t *tally) summary(required []requiredTest, allParts bool) int {
 	if len(required) > 0 {
 		fmt.Fprintln(t.out, "\nguarantees and the tests that verify them:")
@@ -120,10 +125,10 @@ func (t *tally) summary(required []requiredTest, allParts bool) int {
 	for _, p := range required {
 		state := t.byTest[p.test]
 		switch {
-		case state != "":
-		case slices.ContainsFunc(t.leftOut, func(l leftOut) bool { return p.test == l.test || p.test == l.name() }):
-			state = "left out"
-		default:
+		case state == "pass" || state == "fail":
+		case slices.ContainsFunc(t.omitted, func(o omission) bool { return o.includes(p.test) }):
+			state = "omitted"
+		case state == "":
 			state = "not run"
 		}
 		fmt.Fprintf(t.out, "  %-8s %-48s %s\n", state, p.test, p.guarantee)
@@ -131,27 +136,25 @@ func (t *tally) summary(required []requiredTest, allParts bool) int {
 			t.fail("required test "+p.test, "it verifies: "+p.guarantee+"\n"+unverifiedHints[state])
 		}
 	}
-	if len(t.leftOut) > 0 {
-		fmt.Fprintln(t.out, "\nlong tests that were left out (`make test-all ARGS=\"-long changed\"` runs those that failed or changed):")
-		for _, l := range t.leftOut {
-			fmt.Fprintf(t.out, "  %-60s %s\n", l.name(), l.why)
+	if len(t.omitted) > 0 {
+		fmt.Fprintln(t.out, "\nomitted (`make test-all ARGS=\"-select changed\"` runs those that failed or changed):")
+		for _, o := range t.omitted {
+			fmt.Fprintf(t.out, "  %-60s %s\n", o.name(), o.why)
 		}
 	}
-	fmt.Fprintln(t.out, "\ntimes:")
-	for _, s := range t.times {
-		fmt.Fprintln(t.out, s)
-	}
-	slices.SortStableFunc(t.packages, func(a, b packageTime) int { return cmp.Compare(b.seconds, a.seconds) })
-	fmt.Fprintln(t.out, "  slowest packages:")
-	for _, p := range t.packages[:min(slowestPackageCount, len(t.packages))] {
-		fmt.Fprintf(t.out, "  %6.1f s %s\n", p.seconds, p.name)
-	}
+	t.countDeferred()
 	if len(t.skips) > 0 {
 		slices.Sort(t.skips)
 		fmt.Fprintln(t.out, "\nskipped:")
 		for _, s := range t.skips {
 			fmt.Fprintln(t.out, "  "+s)
 		}
+	}
+	t.printSlowest("packages", t.packageSeconds)
+	t.printSlowest("tests", t.seconds)
+	fmt.Fprintln(t.out, "\ntimes:")
+	for _, s := range t.times {
+		fmt.Fprintln(t.out, s)
 	}
 	for _, f := range t.flaky {
 		fmt.Fprintf(t.out, "\nFLAKY %s: it failed, then passed when retried on its own. Output of the failure:\n%s", f.name, abbreviate(f.text))
@@ -172,6 +175,9 @@ func (t *tally) summary(required []requiredTest, allParts bool) int {
 	fmt.Fprintln(t.out)
 	if len(t.flaky) > 0 {
 		fmt.Fprintf(t.out, "%d flaky: %s\n", len(t.flaky), names(t.flaky))
+	}
+	if len(t.omitted) > 0 {
+		fmt.Fprintf(t.out, "%d packages and long tests were omitted\n", len(t.omitted))
 	}
 	fmt.Fprintf(t.out, "%d passed, %d failed, %d skipped\n", t.passed, t.failed, t.skipped)
 	if t.failed > 0 || t.passed == 0 {

@@ -145,24 +145,3 @@ func TestFuzzTarget(t *testing.T) {
 		t.Errorf("no result with the expected name: %v\n%s", tl.byTest, events)
 	}
 }
-
-// Fuzz targets throughout the tree are found, each with its module.
-func TestFuzzPackages(t *testing.T) {
-	testenv.Needs(t, "git")
-	t.Chdir("../..")
-	pkgs, err := fuzzPackages()
-	if err != nil {
-		t.Fatal(err)
-	}
-	found := map[string]string{}
-	for _, p := range pkgs {
-		for _, target := range p.targets {
-			found[p.dir+" "+target] = p.module
-		}
-	}
-	for want, module := range map[string]string{"sdk/frame FuzzParse": ".", "pipeline/lang FuzzParse": ".", "controlplane/barn FuzzReadSnapshot": "."} {
-		if found[want] != module {
-			t.Errorf("%s: module %q, want %q", want, found[want], module)
-		}
-	}
-}

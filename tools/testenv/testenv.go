@@ -2,6 +2,9 @@
 //
 // `go test -short` skips such a test and names the need. The choice depends only on that flag, so the short tests are
 // the same on every machine. Without -short, this package skips nothing.
+//
+// After the short tests, tools/testall runs only what they skipped. A test must therefore not use testing.Short to do
+// less. Instead, it puts its further cases in subtests that call Needs.
 package testenv
 
 import (
@@ -13,7 +16,9 @@ import (
 
 // Needs that many tests share. Any other need is the name of a program or server.
 const (
-	Root  = "root"
+	Root = "root"
+	// Shell is /bin/sh, and the basic programs that scripts use, such as cat and sleep.
+	Shell = "a shell"
 	Image = "the image and QEMU"
 	// Time is the need of a test that takes more than a few seconds.
 	Time = "more time"

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/tools/servers"
+	"github.com/runink/runink/tools/testenv"
 )
 
 const manyNodes, manyJobs = 5000, 50_000
@@ -75,6 +76,7 @@ func withSyntheticNodes(all service.Set) {
 //
 //test:covers controlplane/apiserver/ui/static internal/overview
 func TestPagesOfALargeCluster(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	const batch, maxBytes = 50, 78_000 // page.js and page.css bring a page to 100 KB
 	s := newJobSite(t, withSyntheticNodes)
 	s.fill()

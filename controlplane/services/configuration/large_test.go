@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/tools/testcluster/inprocess"
+	"github.com/runink/runink/tools/testenv"
 )
 
 const largeNodes, largeUsers = 10_000, 20_000
@@ -41,6 +42,7 @@ func largeSite() string {
 
 //test:covers controlplane/barn controlplane/services/site cmd/runink/admin/configfile
 func TestLargeSite(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	cl := inprocess.New(t)
 	cl.Timeout = 10 * time.Minute
 	cl.WithCommands(func(reg *barn.Registry) {

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/slurm/admin"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/tools/testcluster/inprocess"
+	"github.com/runink/runink/tools/testenv"
 )
 
 type cluster struct {
@@ -212,6 +213,7 @@ func TestReboot(t *testing.T) {
 
 // fakeGetent provides the Unix user ada.
 func fakeGetent(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	dir := t.TempDir()
 	script := "#!/bin/sh\ncase \"$*\" in\n*passwd*ada) echo ada:x:2001:2000::/u/ada:/bin/sh ;;\n*initgroups*ada) echo ada 2100 ;;\n*) exit 2 ;;\nesac\n"
 	if err := os.WriteFile(filepath.Join(dir, "getent"), []byte(script), 0o700); err != nil {

@@ -47,7 +47,7 @@ func TestRoutes(t *testing.T) {
 		{"sacct -M lab,other", "-M lab,other --clusters=lab", "="},
 		{"scancel -M lab R", "=", "-"},
 		{"srun --container-image ubuntu -p gpu sh", "=", "-"},
-		{"srun --plugin-flag sh -p gpu", "-", "="},
+		{"srun --plugin-flag /proc/self/exe -p gpu", "-", "="},
 		{"srun -p gpu,cpu -- sh", "-p gpu,cpu --partition=gpu -- sh", "-"},
 		{"scontrol reconfigure", "-", "="},
 		{"scontrol ping", "=", "="},

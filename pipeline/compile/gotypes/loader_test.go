@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/tools/testenv"
 )
 
 func TestInterruptedGoListLeavesNoFiles(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	bin, dir, tmp := t.TempDir(), t.TempDir(), t.TempDir()
 	// The real go command behaves like this only if the interrupt arrives within a few milliseconds of its start.
 	const script = "#!/bin/sh\nmkdir \"${GOTMPDIR:-$TMPDIR}/go-build1\" && kill -TERM $$\n"

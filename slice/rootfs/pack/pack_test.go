@@ -99,6 +99,7 @@ func TestBadSources(t *testing.T) {
 }
 
 func TestSurveyFindsSlurmInterfaces(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	dir := t.TempDir()
 	shell(t, dir, "umask 022; mkdir bin etc lib; touch bin/sh etc/plugstack.conf lib/libslurm.so.38 lib/libslurm38.txt; ln -s other lib/libdrmaa.so")
 	const want = "map[DRMAA:lib/libdrmaa.so SPANK:etc/plugstack.conf libslurm:lib/libslurm.so.38]"

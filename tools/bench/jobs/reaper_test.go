@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/tools/testenv"
 )
 
 // reapEnv is the environment variable that makes this test binary act as the reaper.
@@ -24,6 +26,7 @@ func TestMain(m *testing.M) {
 
 // Reap returns the exit status of the command, not that of an orphan that exits in the meantime.
 func TestReapReturnsExitStatus(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
 	script := filepath.Join(t.TempDir(), "leave")
 	if err := os.WriteFile(script, []byte("#!/bin/sh\n( ( exit 3 ) & )\nexit 5\n"), 0o755); err != nil {
 		t.Fatal(err)

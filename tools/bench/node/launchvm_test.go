@@ -3,6 +3,8 @@ package node
 import (
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/tools/testenv"
 )
 
 func TestParseGuestResults(t *testing.T) {
@@ -30,6 +32,7 @@ func TestParseGuestResults(t *testing.T) {
 }
 
 func TestLibraries(t *testing.T) {
+	testenv.Needs(t, "the C library")
 	if path, err := findLibrary("libc.so.6"); err != nil || !strings.HasSuffix(path, "/libc.so.6") {
 		t.Errorf("findLibrary(libc.so.6) = %q, %v; want the library's path", path, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/tools/testcluster/inprocess"
+	"github.com/runink/runink/tools/testenv"
 )
 
 const (
@@ -28,6 +29,7 @@ const (
 //
 //test:covers controlplane/identity controlplane/replica controlplane/services/rights internal/trust/pki
 func TestYearsPass(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	forSeeds(t, 15, func(c *cluster) {
 		born := time.Now()
 		c.start(3, 1)

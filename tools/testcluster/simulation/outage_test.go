@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/tools/testenv"
 )
 
 // loseQuorum switches off the given number of control nodes.
@@ -60,9 +61,7 @@ func TestOutageOfFiveMinutes(t *testing.T) {
 //
 //test:covers agent controlplane/apiserver controlplane/identity controlplane/runs internal/apiclient internal/trust
 func TestOutageOf48Hours(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates two days")
-	}
+	testenv.Needs(t, testenv.Time)
 	simulate(t, 1, func(c *cluster) {
 		c.start(3, 1)
 		w, worker := c.newWorkload(), c.workers[0]

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/calendar"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/tablemodel"
+	"github.com/runink/runink/tools/testenv"
 )
 
 // clockChange is a day of the year 2000, in which virtual time begins, with a cron time that the change of the clocks affects.
@@ -42,6 +43,7 @@ type randomProject struct {
 //
 //test:covers controlplane/services/schedules controlplane/runs/metastore tools/testcluster/tablemodel
 func TestProjectsUnderFaults(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
 	forSeeds(t, 3, func(c *cluster) {
 		p := c.startRandomProject()
 		faults := c.chooseSchedule()

@@ -16,13 +16,13 @@ import (
 
 // forSeeds runs count simulations, unless RUNINK_SEEDS asks for another number.
 func forSeeds(t *testing.T, count uint64, run func(*cluster)) {
-	if testing.Short() {
-		count = 1
-	}
 	first := testenv.Uint(t, "RUNINK_SEED", 1)
 	faults := 0
 	for i := range testenv.Uint(t, "RUNINK_SEEDS", count) {
 		t.Run(fmt.Sprint(first+i), func(t *testing.T) {
+			if i > 0 {
+				testenv.Needs(t, testenv.Time)
+			}
 			simulate(t, first+i, func(c *cluster) {
 				run(c)
 				faults += max(c.faults, 1)

@@ -16,14 +16,14 @@ const releasedVersion = 4
 
 // TestSeeds runs RUNINK_SEEDS simulations, with consecutive seeds from RUNINK_SEED.
 func TestSeeds(t *testing.T) {
-	count := uint64(4) // the first four kinds of schedule, which include every fault
-	if testing.Short() {
-		count = 1
-	}
-	first, count := testenv.Uint(t, "RUNINK_SEED", 16), testenv.Uint(t, "RUNINK_SEEDS", count)
+	const kinds = 4 // the first four kinds of schedule, which include every fault
+	first, count := testenv.Uint(t, "RUNINK_SEED", 16), testenv.Uint(t, "RUNINK_SEEDS", kinds)
 	faults := 0
 	for seed := first; seed < first+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if seed > first {
+				testenv.Needs(t, testenv.Time)
+			}
 			simulate(t, seed, func(c *cluster) {
 				c.runSeed()
 				faults += c.faults

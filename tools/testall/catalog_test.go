@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,76 +15,73 @@ import (
 	"github.com/runink/runink/tools/testenv"
 )
 
-func namesOf(tests []longTest) string {
+func namesOf(tasks []task) string {
 	var names []string
-	for _, l := range tests {
-		names = append(names, l.test)
+	for _, k := range tasks {
+		names = append(names, k.name())
 	}
-	return strings.Join(names, " ")
+	return strings.Join(names, ", ")
 }
 
-func TestChoose(t *testing.T) {
-	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
-	var tests []longTest
-	for _, name := range []string{"Recent", "Old", "ChangedRecent", "ChangedOld", "New"} {
-		tests = append(tests, longTest{pkg: "p", test: name, digest: "present"})
+func mustParse(t *testing.T, flags string) options {
+	t.Helper()
+	o, err := parse(strings.Fields(flags), io.Discard)
+	if err != nil {
+		t.Fatal(err)
 	}
-	r := longRun{
+	return o
+}
+
+func longTask(test string, covers ...string) task {
+	return task{part: "cluster", pkg: "p", long: true, tests: []string{test}, covers: covers, digest: "present"}
+}
+
+func TestOrderOfTasks(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
+	tasks := []task{
+		longTask("Recent"), longTask("Old"), longTask("ChangedRecent"), longTask("ChangedOld"), longTask("New"),
+		{part: partQuick, pkg: "same", covers: []string{"same"}},
+		{part: partQuick, pkg: "changed", covers: []string{"changed"}},
+	}
+	c := catalog{
+		history: history{files: []string{"changed/file"}},
 		record: record{
 			"p Recent": {at: day(4), digest: "present"}, "p Old": {at: day(1), digest: "present"},
 			"p ChangedRecent": {at: day(5), digest: "past"}, "p ChangedOld": {at: day(2), digest: "past"},
 		},
-		costs: costs{"p Recent": time.Minute, "p Old": 3 * time.Minute, "p ChangedRecent": 3 * time.Minute, "p ChangedOld": 3 * time.Minute},
 	}
-	for minutes, want := range map[time.Duration]string{
-		0:  "",
-		5:  "ChangedOld New",
-		9:  "ChangedOld ChangedRecent New Recent",
-		11: "ChangedOld ChangedRecent New Old",
-		12: "ChangedOld ChangedRecent New Old Recent",
+	for flags, want := range map[string]string{
+		"":                        "(quick) changed, p ChangedOld, p ChangedRecent, (quick) same, p New, p Old, p Recent",
+		"-select changed":         "(quick) changed, p ChangedOld, p ChangedRecent",
+		"-parts quick ./...":      "(quick) changed, (quick) same",
+		"./same/... ./other":      "(quick) same",
+		"-run Old -parts cluster": "p ChangedOld, p Old",
 	} {
-		if got := namesOf(r.choose(tests, minutes*time.Minute)); got != want {
-			t.Errorf("in %d minutes: %q, want %q", int(minutes), got, want)
+		if got, _ := c.queue(mustParse(t, flags), tasks); namesOf(got) != want {
+			t.Errorf("with %q: %s, want %s", flags, namesOf(got), want)
 		}
 	}
 }
 
-// Fresh clones prefer the changed tests, but reach all tests even if the changed ones never fit into the budget.
+// Each test comes first for some commit, so fresh clones reach all of them.
 func TestRotation(t *testing.T) {
-	var tests []longTest
-	for i := range 20 {
-		tests = append(tests, longTest{test: fmt.Sprint(i), covers: []string{[]string{"changed", "same"}[i/10]}})
+	var tasks []task
+	for i := range 10 {
+		tasks = append(tasks, longTask(fmt.Sprint(i)))
 	}
-	reached := map[string]bool{}
+	first := map[string]bool{}
 	for commit := range 100 {
-		r := longRun{history: history{head: fmt.Sprint(commit), files: []string{"changed/file"}}}
-		chosen := r.choose(tests, 8*unknownCost)
-		changed := 0
-		for _, l := range chosen {
-			reached[l.test] = true
-			if l.covers[0] == "changed" {
-				changed++
-			}
-		}
-		if len(chosen) != 8 || changed < 6 {
-			t.Errorf("commit %d selects %s, want 8 tests with at least 6 changed ones", commit, namesOf(chosen))
-		}
+		first[rotate(tasks, fmt.Sprint(commit))[0].name()] = true
 	}
-	if len(reached) != len(tests) {
-		t.Errorf("only these tests were selected: %v", reached)
+	if len(first) != len(tasks) {
+		t.Errorf("only these tests came first: %v", first)
 	}
 }
 
-// However long the other parts took, the long tests at half their recorded speed plus the retries finish within
-// twice the budget.
-func TestLongTestBudget(t *testing.T) {
-	if got := longTestBudget(defaultBudget, 15*time.Minute); got != 25*time.Minute {
-		t.Errorf("after 15 minutes, the budget for long tests is %s", got)
-	}
-	for spent := time.Duration(0); spent <= 2*defaultBudget; spent += time.Minute {
-		r := longTestBudget(defaultBudget, spent)
-		if r < 0 || r > 0 && spent >= 10*time.Minute && spent+2*r+retryTimeout > 2*defaultBudget || r == 0 && spent < time.Hour {
-			t.Errorf("after %s, the budget for long tests is %s", spent, r)
+func TestDefaultBase(t *testing.T) {
+	for log, want := range map[string]string{"c 50000\nb 40000\na 20000\nz 0\n": "a", "b 50000\na 40000\n": "a", "a 1\n": "a"} {
+		if got, err := defaultBase(log); got != want || err != nil {
+			t.Errorf("%q: %s, %v; want %s", log, got, err, want)
 		}
 	}
 }
@@ -132,28 +131,26 @@ func commitAll(t *testing.T, root string) {
 func TestChangesChooseLongTests(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	root, write := fixtureRepository(t)
-	expect := func(when, long, want string, failed int) string {
+	expect := func(when, selection, want string, failed int) string {
 		t.Helper()
-		o, err := parse(strings.Fields("-long "+long), io.Discard)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r, err := newLongRun(t.Context(), root, o.since)
+		o := mustParse(t, "-parts cluster -select "+selection)
+		c, err := newCatalog(t.Context(), root, o.since)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var out strings.Builder
 		tl := newTally(&out, false)
-		chosen, left := r.pick(o, 0)
-		tl.leftOut = left
-		r.run(t.Context(), tl, chosen)
+		s := newSchedule(c, o, 1)
+		s.prepare = func(context.Context, string) error { return nil }
+		s.run(t.Context(), tl, c.tasks)
 		tl.runRetries(t.Context(), retryTimeout)
-		if err := r.save(tl, time.Now()); err != nil {
+		if err := c.save(tl, s.finished, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		tl.summary([]requiredTest{{"TestA", "a"}}, true)
-		if namesOf(chosen) != want || tl.failed != failed || tl.passed != len(chosen)-failed {
-			t.Fatalf("%s: selected %q, want %q with %d failures:\n%s", when, namesOf(chosen), want, failed, &out)
+		ran := strings.ReplaceAll(strings.Join(slices.Sorted(maps.Keys(s.finished)), " "), "e2e ", "")
+		if ran != want || tl.failed != failed || tl.passed != len(s.finished)-failed {
+			t.Fatalf("%s: ran %q, want %q with %d failures:\n%s", when, ran, want, failed, &out)
 		}
 		return out.String()
 	}
@@ -162,30 +159,30 @@ func TestChangesChooseLongTests(t *testing.T) {
 	write("ab/file", "unrelated")
 	commitAll(t, root)
 	expect("with a base after the change", "changed -since HEAD~", "", 0)
-	expect("without a record", longChanged, "TestB", 0)
+	expect("without a record", selectChanged, "TestB", 0)
 	write("ab/file", "later")
 	commitAll(t, root)
 	expect("after a pass at the base", "all -since HEAD~", "TestA", 0)
 	expect("after a pass before the base", "all -since HEAD", "TestB", 0)
 	expect("after passes since the base", "all -since HEAD~2", "", 0)
 	write("ab/file", "changed")
-	if out := expect("after a change that no test covers", longChanged, "", 0); !strings.Contains(out, "left out TestA") || !strings.Contains(out, "e2e TestB") {
-		t.Errorf("the summary does not list the tests that were left out:\n%s", out)
+	if out := expect("after a change that no test covers", selectChanged, "", 0); !strings.Contains(out, "omitted  TestA") || !strings.Contains(out, "e2e TestB") {
+		t.Errorf("the summary does not list the tests that were omitted:\n%s", out)
 	}
 	write("a/x/new", "")
-	expect("with a new file below a", longChanged, "TestA", 0)
+	expect("with a new file below a", selectChanged, "TestA", 0)
 	write("broken", "")
-	expect("asked for all", longAll, "TestA TestB", 1)
-	expect("after a failure", longChanged, "TestB", 1)
+	expect("asked for all", selectAll, "TestA TestB", 1)
+	expect("after a failure", selectChanged, "TestB", 1)
 	expect("after a pass and a failure", "all -since HEAD", "TestB", 1)
 
-	if _, err := newLongRun(t.Context(), root, "missing"); err == nil || !strings.Contains(err.Error(), `"missing" is not a commit`) {
+	if _, err := newCatalog(t.Context(), root, "missing"); err == nil || !strings.Contains(err.Error(), `"missing" is not a commit`) {
 		t.Errorf("with an unknown base: %v", err)
 	}
 	if err := os.RemoveAll(filepath.Join(root, "b")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := newLongRun(t.Context(), root, ""); err == nil || !strings.Contains(err.Error(), "e2e TestB: the covered path b is not a file") {
+	if _, err := newCatalog(t.Context(), root, ""); err == nil || !strings.Contains(err.Error(), "e2e TestB: the covered path b is not a file") {
 		t.Errorf("with a deleted directory: %v", err)
 	}
 }
@@ -194,12 +191,12 @@ func TestMeasuredCostsReplaceCommittedOnes(t *testing.T) {
 	root, write := fixtureRepository(t)
 	write(costsFile, "e2e TestA 5s\ne2e TestB 7s\ne2e TestDeleted 1s\n")
 	write(recordFile, "e2e TestA 2026-01-01T00:00:00Z 70f593ee 0123 9s\ne2e TestB 0001-01-01T00:00:00Z 70f593ee failed 0s\n")
-	r, err := newLongRun(t.Context(), root, "")
+	r, err := newCatalog(t.Context(), root, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(root, costsFile)
-	if err := r.costs.write(file, r.all); err != nil {
+	if err := r.costs.write(file, r.tasks); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(file); err != nil || string(got) != costsHeader+"e2e TestA 9s\ne2e TestB 7s\n" {
@@ -224,14 +221,15 @@ func TestDamagedRecord(t *testing.T) {
 func TestLongTestsInRepository(t *testing.T) {
 	testenv.Needs(t, "git")
 	root := filepath.Join("..", "..")
-	long, err := findLong(t.Context(), root)
+	tasks, err := findTasks(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}
+	long := slices.DeleteFunc(tasks, func(k task) bool { return !k.long })
 	packages := packagesByTest(t)
 	for _, l := range long {
-		if len(packages[l.test]) != 1 {
-			t.Errorf("the long test %s has the same name as another test: %v", l.name(), packages[l.test])
+		if len(packages[l.tests[0]]) != 1 {
+			t.Errorf("the long test %s has the same name as another test: %v", l.name(), packages[l.tests[0]])
 		}
 	}
 	files, err := git(t.Context(), root, "grep", "-l", "--untracked", "^//go:build cluster$", "--", "*_test.go")
@@ -244,7 +242,7 @@ func TestLongTestsInRepository(t *testing.T) {
 	}
 	for line := range strings.Lines(tests) {
 		name, _, _ := strings.Cut(strings.TrimPrefix(line, "func "), "(")
-		if !slices.ContainsFunc(long, func(l longTest) bool { return l.test == name }) {
+		if !slices.ContainsFunc(long, func(k task) bool { return k.includes(name) }) {
 			t.Errorf("%s has the cluster build tag, but its comment has no %sDIRS line", name, coversDirective)
 		}
 	}
@@ -253,22 +251,53 @@ func TestLongTestsInRepository(t *testing.T) {
 func TestRecordCountsRetries(t *testing.T) {
 	root, _ := fixtureRepository(t)
 	for run, want := range []int{1, 1, 2} {
-		r, err := newLongRun(t.Context(), root, "")
+		r, err := newCatalog(t.Context(), root, "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		test := r.all[0]
+		test := r.tasks[0]
 		tl := newTally(io.Discard, false)
-		r.ran, tl.byTest = []longTest{test}, map[string]string{test.name(): "pass"}
+		tl.byTest = map[string]string{test.name(): "pass"}
 		if run != 1 {
 			tl.flaky = []failure{{name: test.name()}}
 		}
-		if err := r.save(tl, time.Now()); err != nil {
+		if err := r.save(tl, costs{test.name(): time.Second}, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		saved, err := readRecord(filepath.Join(root, recordFile))
 		if got := saved[test.name()].retries; err != nil || got != want {
 			t.Errorf("run %d: retries = %d, %v; want %d", run, got, err, want)
+		}
+	}
+}
+
+// A change affects the tests of the packages that import it, directly or not.
+func TestImportsChooseQuickTests(t *testing.T) {
+	root, write := fixtureRepository(t)
+	write("low/low.go", "package low")
+	write("middle/middle.go", "package middle\nimport _ \""+modulePath+"/low\"")
+	write("top/top_test.go", "package top\nimport _ \""+modulePath+"/middle\"\nfunc FuzzTop() {}")
+	commitAll(t, root)
+	write("low/low.go", "package low // changed")
+	c, err := newCatalog(t.Context(), root, "HEAD")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := c.queue(mustParse(t, "-select changed"), c.tasks); namesOf(got) != "(quick) top, (fuzz) top" {
+		t.Errorf("selected %s", namesOf(got))
+	}
+}
+
+// A part without tasks would pass unnoticed.
+func TestEveryPartHasTasks(t *testing.T) {
+	testenv.Needs(t, "git")
+	tasks, err := findTasks(t.Context(), filepath.Join("..", ".."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, part := range partNames() {
+		if part != partShort && !slices.ContainsFunc(tasks, func(k task) bool { return k.part == part }) {
+			t.Errorf("the part %s has no task", part)
 		}
 	}
 }
