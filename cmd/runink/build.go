@@ -35,7 +35,7 @@ same digest. The bundle is the only file written to your directory.`,
 			if err := useTarget(c, args[0], anyTarget); err != nil {
 				return err
 			}
-			b, err := buildBundle(withUpstreamTables(withPlanLimit(c, nil), c, args[0]), c.ErrOrStderr(), args[0], scenario, out, archs)
+			b, err := buildBundle(withUpstreamTables(c.Context(), c, args[0]), c.ErrOrStderr(), args[0], scenario, out, archs)
 			if err != nil {
 				return err
 			}
@@ -47,7 +47,6 @@ same digest. The bundle is the only file written to your directory.`,
 	}
 	c.Flags().StringVar(&out, "out", "", "output file (default: NAME.bundle next to the .dsl file)")
 	c.Flags().StringVar(&scenario, "scenario", "", "scenario to build, if the file has more than one")
-	addPlanVersionFlag(c)
 	addTargetFlag(c)
 	addArchFlag(c, &archs)
 	addOutputFlag(c)

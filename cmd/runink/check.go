@@ -13,7 +13,6 @@ import (
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/compile"
-	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/project"
 )
@@ -38,7 +37,6 @@ in JSON output). The exit status is 2 if there are errors.`,
 		},
 	}
 	addOutputFlag(c)
-	addPlanVersionFlag(c)
 	addTargetFlag(c)
 	return c
 }
@@ -102,11 +100,10 @@ func checkFile(c *cobra.Command, file string) (checked, error) {
 	if err := useTarget(c, file, anyTarget); err != nil {
 		return checked{}, err
 	}
-	r, err := compile.CompileForCluster(withAnyTables(withPlanLimit(c, nil), c), file)
+	r, err := compile.CompileForCluster(withAnyTables(c.Context(), c), file)
 	if err != nil {
 		return checked{}, err
 	}
-	gotypes.WarnOfReplacedSDK(r.Dir, r.Diags)
 	localOnlyNote := ""
 	if r.LocalOnly() {
 		localOnlyNote = "; local runs only, because a cluster has no standard input or output"

@@ -17,7 +17,6 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/infer"
-	"github.com/runink/runink/pipeline/lang"
 )
 
 func newInitCmd() *cobra.Command {
@@ -155,7 +154,7 @@ func starterPipeline(file, stem string, t *infer.Table) string {
 #
 # A sink can write one directory per value, which pandas, Spark and DuckDB read as one table:
 #   @sink("file://out/table/COLUMN={COLUMN}/part.parquet", hive_partitioning=true)
-%sFeature: %s
+Feature: %s
 
   Scenario: Copy the rows
 
@@ -166,5 +165,5 @@ func starterPipeline(file, stem string, t *infer.Table) string {
     Then they are stored
 
     @dlq("file://%s/rejected.jsonl")
-`, shellQuotePath(avoidSourceMatch(file, stem+".dsl")), file, strings.Join(columns, "\n"), lang.NewestVersion().Annotation(), clibase.TableCell(stem), strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file), name, options, file, out, name, out)
+`, shellQuotePath(avoidSourceMatch(file, stem+".dsl")), file, strings.Join(columns, "\n"), clibase.TableCell(stem), strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file), name, options, file, out, name, out)
 }

@@ -57,7 +57,7 @@ the target's herd, and the pipelines and columns downstream that a change breaks
 			if local := (streamFlags{state: c.Flag("state").Value.String()}); local.state != "" {
 				r, err = local.compile(c.Context(), c.ErrOrStderr(), args[0], false)
 			} else {
-				r, err = compileForCluster(compile.WithInferredSources(withUpstreamTables(withPlanLimit(c, planLimitIfReachable(c)), c, args[0]), earlierColumnsForPlan(c)), c.ErrOrStderr(), args[0])
+				r, err = compileForCluster(compile.WithInferredSources(withUpstreamTables(c.Context(), c, args[0]), earlierColumnsForPlan(c)), c.ErrOrStderr(), args[0])
 			}
 			if err != nil {
 				return err
@@ -83,7 +83,6 @@ the target's herd, and the pipelines and columns downstream that a change breaks
 	addOutputFlag(c)
 	addCatalogFlags(c)
 	addStateFlags(c)
-	addPlanVersionFlag(c)
 	addTargetFlag(c)
 	addArchFlag(c, &archs)
 	return c

@@ -197,7 +197,7 @@ func (o *openedProject) anyTables(c *cobra.Command) compile.TableCatalog {
 
 // compileInCluster compiles all pipelines against the tables of the target's herd, and then of fallback, which may be empty.
 func (o *openedProject) compileInCluster(c *cobra.Command, api *apiclient.Client, fallback string) error {
-	ctx := withPlanLimit(c, planLimitOf(api))
+	ctx := c.Context()
 	err := o.Compile(ctx, o.Pipelines, project.Options{ForCluster: true, ChecksWrites: true, Existing: withFallback{herdTables{clusterTables{api: api}}, fallback}})
 	for _, x := range o.Pipelines {
 		if x.Result != nil && x.Result.LocalOnly() {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/pipeline/compile"
-	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/project"
 )
 
@@ -43,10 +42,9 @@ func checkProject(c *cobra.Command, path string) (checked, error) {
 	if err != nil {
 		return result, err
 	}
-	if err := o.Compile(withPlanLimit(c, nil), named, project.Options{ForCluster: true, Existing: o.anyTables(c)}); err != nil {
+	if err := o.Compile(c.Context(), named, project.Options{ForCluster: true, Existing: o.anyTables(c)}); err != nil {
 		return result, err
 	}
-	gotypes.WarnOfReplacedSDK(o.Root, o.diags)
 	tables := 0
 	for _, x := range named {
 		tables += len(x.Writes)

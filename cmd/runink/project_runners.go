@@ -26,7 +26,7 @@ func newProjectRunner(c *cobra.Command, o *openedProject, f runFlags) (_ project
 		if _, err := clibase.SecretFlags(f.secrets); err != nil {
 			return nil, nil, err
 		}
-		err := o.Compile(withPlanLimit(c, nil), o.Pipelines, project.Options{Existing: compile.LocalTables(o.Root)})
+		err := o.Compile(c.Context(), o.Pipelines, project.Options{Existing: compile.LocalTables(o.Root)})
 		return &localRunner{c, o, f.secrets}, func() {}, err
 	}
 	if len(f.secrets) > 0 {

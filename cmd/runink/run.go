@@ -110,7 +110,7 @@ show the program's output instead, and exit with its exit code.`,
 				return err
 			}
 			if f.local {
-				return startLocal(clibase.WithContext(withPlanLimit(c, nil), c), args[0], f)
+				return startLocal(c, args[0], f)
 			}
 			if f.watch {
 				return badUsage(c, "--watch requires --local; use --wait to follow a run on the cluster")
@@ -143,7 +143,6 @@ show the program's output instead, and exit with its exit code.`,
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "pipeline parameter, as NAME=VALUE (repeatable)")
 	fl.StringArrayVarP(&f.inputs, "input", "i", nil, "input file for a source, as SOURCE=FILE (repeatable)")
 	fl.StringArrayVar(&f.secrets, "secret", nil, "secret value for a --local run, as PATH=@FILE (repeatable)")
-	addPlanVersionFlag(c)
 	addArchFlag(c, &f.archs)
 	fl.StringVar(&f.scenario, "scenario", "", "scenario to run, if the file has more than one")
 	fl.StringVar(&f.requestID, "request-id", "", "idempotency key: the same request ID returns the same run")
@@ -210,7 +209,7 @@ func submitRun(c *cobra.Command, api *apiclient.Client, req *v1.SubmitRunRequest
 // before the upload, and may inspect the plan and change the parameters.
 func prepareRun(c *cobra.Command, api *apiclient.Client, file string, f runFlags, adapt func(p *plan.Plan, params, inputs map[string]string) error) (*v1.SubmitRunRequest, error) {
 	open := func() (*bundleFile, error) {
-		ctx := withClusterTables(withPlanLimit(c, planLimitOf(api)), c, f.herd)
+		ctx := withClusterTables(c.Context(), c, f.herd)
 		return openBundle(f.stream.keepColumns(ctx, f.reread, earlierColumnsInCluster(ctx, api, f.herd)), c.ErrOrStderr(), file, f.scenario, f.archs)
 	}
 	return prepareBundle(c, api, filepath.Dir(file), open, f, adapt)

@@ -172,7 +172,6 @@ change, or read from a table or from an external system such as S3 or PostgreSQL
 	fl.StringVar(&account, "account", "", "service account that the runs act as (default: your own identity)")
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "pipeline parameter, as NAME=VALUE (repeatable)")
 	fl.StringArrayVarP(&f.inputs, "input", "i", nil, "input file for a source, as SOURCE=FILE (repeatable)")
-	addPlanVersionFlag(c)
 	addTargetFlag(c)
 	addArchFlag(c, &f.archs)
 	fl.StringVar(&f.scenario, "scenario", "", "scenario to add, if the file has more than one")

@@ -24,15 +24,11 @@ import (
 func newSQLCmd() *cobra.Command {
 	c := sqlcmd.New(runQueryOnCluster)
 	addClientFlags(c)
-	addPlanVersionFlag(c)
 	addListenFlags(c)
 	c.PreRun = func(c *cobra.Command, _ []string) {
-		var limit supportLookup
 		if herd := c.Flag("herd").Value.String(); herd != "" {
 			c.SetContext(withClusterTables(c.Context(), c, herd))
-			limit = planLimitIfReachable(c) // EXPLAIN and --dsl need no cluster.
 		}
-		c.SetContext(withPlanLimit(c, limit))
 	}
 	return c
 }

@@ -27,7 +27,7 @@ func Declared(t types.Type) string {
 	return t.String()
 }
 
-// Basic returns connector.Column.Type. Language version 0.4 reads a column as this type, so it must not change.
+// Basic returns connector.Column.Type. Stored plans read a column as this type, so it must not change.
 func Basic(t types.Type) string {
 	switch {
 	case t == types.Uint(64):

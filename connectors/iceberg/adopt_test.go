@@ -41,7 +41,7 @@ var adoptedColumns = []struct{ typ, values, obstacles string }{
 func engineParquet(t *testing.T, typ string, texts []string) []byte {
 	dir := t.TempDir()
 	rows := "(0, NULL), (1, '" + strings.Join(texts, "'), (1, '") + "')"
-	dsl := fmt.Sprintf("@language(\"0.5\")\nFeature: Rows\n\n@step(\"sql\", on_error=fail)\nWhen it runs\n\"\"\"\nSELECT n, CAST(x AS %s) AS x FROM (VALUES %s) t(n, x)\n\"\"\"\n\n"+
+	dsl := fmt.Sprintf("Feature: Rows\n\n@step(\"sql\", on_error=fail)\nWhen it runs\n\"\"\"\nSELECT n, CAST(x AS %s) AS x FROM (VALUES %s) t(n, x)\n\"\"\"\n\n"+
 		"@sink(\"file://rows.parquet\", on_error=fail)\n", typ, rows)
 	compiled := connectortest.Compile(t, dir, dsl, "")
 	if compiled.Diags.HasErrors() {

@@ -75,7 +75,7 @@ func gainsLabels(old, t types.Type) bool {
 	return old != t && before.IsEnum() && before.MergeStored(&after.Field) == after.Stored
 }
 
-// checkUpgrade refuses the values that language 0.4 has written in another form. It names all such columns, so that one
+// checkUpgrade refuses the values that the table holds in another form. It names all such columns, so that one
 // edit of the pipeline is enough.
 func (t *table) checkUpgrade(ctx context.Context, e connector.Endpoint) error {
 	if !e.Usage.KeepsTypes {

@@ -14,7 +14,7 @@ type projection struct {
 	matches func(*field, *parquet.Column) bool
 	// missing returns the value of a scalar field that the file lacks.
 	missing func(*field) (parquet.Value, error)
-	// keepsDigits makes the float 0.2 the double 0.2, which language 0.4 writes for a database's real. Iceberg's own
+	// keepsDigits makes the float 0.2 the double 0.2, which older tables hold for a database's real. Iceberg's own
 	// promotion gives 0.20000000298023224.
 	keepsDigits bool
 }

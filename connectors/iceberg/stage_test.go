@@ -275,16 +275,15 @@ func TestStagedRunsIntoTables(t *testing.T) {
 		if fails {
 			quality = `@quality("duplicateValues", column=day)`
 		}
-		dsl := fmt.Sprintf(`@language("0.%d")
-Feature: Write
+		dsl := fmt.Sprintf(`Feature: Write
 
 @source("file://rows.csv", on_error=fail) %s
 
 @step("filter", where="id < %d", on_error=fail)
 
 @sink("iceberg://%s", endpoint=%q, region="us-east-1", mode=%s, %scompact=false, on_error=fail)
-`, 4+random.IntN(2), quality, limit, location, runs.Endpoint, mode, []string{"", "partition_by=[day], ", `partition_by=["truncate(1000, id)"], `}[n%3])
-		p := runs.Compile(dir, dsl)
+`, quality, limit, location, runs.Endpoint, mode, []string{"", "partition_by=[day], ", `partition_by=["truncate(1000, id)"], `}[n%3])
+		p := runs.Compile(dir, dsl, random.IntN(2) == 0)
 		if _, err := runs.Run(p, dir, seed); (err != nil) != fails || fails && !strings.Contains(err.Error(), "duplicateValues") {
 			t.Fatalf("seed %d: the run ended with %v", seed, err)
 		}

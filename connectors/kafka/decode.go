@@ -143,7 +143,7 @@ func (d *decoder) fetchSchema(ctx context.Context, id int) schema {
 	return schema{appendJSON: m.AppendJSON, envelope: debezium.FromAvro(m.Schema), columns: avroColumns(m.Shape())}
 }
 
-// avroColumns returns the columns of a record. They have no Type, which language version 0.4 infers from the values.
+// avroColumns returns the columns of a record. They have only a declared type.
 // They are nullable, because another version of the schema may lack them.
 func avroColumns(record plan.Shape) (columns []connector.Column) {
 	if record.Type != plan.Struct {

@@ -19,7 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/tools/connectortest"
 	"github.com/runink/runink/tools/servers"
@@ -333,8 +332,7 @@ func testDeclaredNumbers(t *testing.T, w *registryTopic) {
 		w.put(t, &kgo.Record{Value: encoded(t, id, schema, map[string]any{"f": f, "whole": float32(4), "d": d})})
 	}
 	connectortest.InstallConnector(t, "kafka")
-	const dsl = `@language(%q)
-Scenario: numbers
+	const dsl = `Scenario: numbers
 
 @source(%q, registry=%q)
 
@@ -343,14 +341,12 @@ Scenario: numbers
 @sink("file://out.csv")
 
 @dlq("file://rejected.jsonl")`
-	for _, version := range lang.VersionNames() {
-		dir := t.TempDir()
-		if _, err := connectortest.Run(t, dir, fmt.Sprintf(dsl, version, w.endpoint(false).URI, w.url)); err != nil {
-			t.Fatal(err)
-		}
-		const want = "f,d,whole\n10,10000000000000000000000.0000000001,16000000000000000000\n"
-		if got, err := os.ReadFile(filepath.Join(dir, "out.csv")); err != nil || string(got) != want {
-			t.Errorf("language %s: got %q and %v, want %q", version, got, err, want)
-		}
+	dir := t.TempDir()
+	if _, err := connectortest.Run(t, dir, fmt.Sprintf(dsl, w.endpoint(false).URI, w.url)); err != nil {
+		t.Fatal(err)
+	}
+	const want = "f,d,whole\n10,10000000000000000000000.0000000001,16000000000000000000\n"
+	if got, err := os.ReadFile(filepath.Join(dir, "out.csv")); err != nil || string(got) != want {
+		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
 }

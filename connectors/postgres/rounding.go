@@ -64,13 +64,13 @@ func (p *parsedEndpoint) limitRounding(x *sinkColumn) {
 	x.checks = roundingCheck(x.name, condition)
 }
 
-// warnOfConversions names the columns of a copy that round their values, or spell them differently than release 0.3.
+// warnOfConversions names the columns of a copy that round or respell their values. Only stored plans allow that.
 func (w *writer) warnOfConversions() {
 	for _, x := range w.columns {
 		switch {
 		case x.narrowerThan == connector.PrecisionUnknown:
 			w.warnOfColumn(x.name, x.typeName, `and may round the values of its source, whose type the compiler could not read; `+
-				`give runink run access to the source, state @language("0.5") to stop instead, or confirm it with round=true on the sink`)
+				`start the stream again with --reread to stop instead, or confirm it with round=true on the sink`)
 		case x.narrowerThan != "":
 			w.warnOfColumn(x.name, x.typeName, mayRound)
 		}

@@ -194,7 +194,7 @@ func createTableSQL(name string, columns []connector.Column) string {
 	return "CREATE TABLE " + name + " (" + strings.Join(definitions, ", ") + ")"
 }
 
-// inputType returns the type of a sink's column. Engines of release 0.4 do not declare it.
+// inputType returns the type of a sink's column. Stored plans may not declare it.
 func inputType(c connector.Column) types.Type {
 	if t, err := types.ParseType(c.Declared); err == nil {
 		return t

@@ -184,7 +184,7 @@ func (k pgType) layout(modifier int32) string {
 	return ""
 }
 
-// engineType returns connector.Column.Type. It returns "" for an array, which language version 0.4 infers from its values.
+// engineType returns connector.Column.Type. It returns "" for an array, which has only a declared type.
 func (k pgType) engineType(modifier int32) string {
 	switch {
 	case k.name == "money":

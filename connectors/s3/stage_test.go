@@ -38,20 +38,22 @@ type stagedTrials struct {
 
 // trial is a pipeline and its sink.
 type trial struct {
-	language, source, steps, key string
+	source, steps, key string
+	keepsCopy          bool
 	// fails is true if the run stages its rows and then breaks a quality rule.
 	fails bool
 }
 
 func randomTrial(r *rand.Rand) trial {
 	pick := func(choices ...string) string { return choices[r.IntN(len(choices))] }
-	language, keys := "0.5", []string{"rows", "day={day}/rows", "rows-{#}", "{day}/{#}", "{day}{#}"}
-	if r.IntN(2) == 0 {
-		language, keys = "0.4", keys[:2]
+	keys := []string{"rows", "day={day}/rows", "rows-{#}", "{day}/{#}", "{day}{#}"}
+	keepsCopy := r.IntN(2) == 0
+	if keepsCopy {
+		keys = keys[:2]
 	}
 	return trial{
-		language: language,
-		source:   "small",
+		keepsCopy: keepsCopy,
+		source:    "small",
 		steps: pick(
 			`@step("filter", where="amount >= 0")`,
 			`@step("filter", where="amount < 0")`,
@@ -71,13 +73,13 @@ func (tr trial) dsl(uri, options string) string {
 	if tr.fails && options != "" {
 		source += ` @quality("duplicateValues", column=day)`
 	}
-	return `@language("` + tr.language + "\")\nFeature: Write\n\n" + source + "\n\n" + strings.Replace(tr.steps, `",`, `", on_error=fail,`, 1) +
+	return "Feature: Write\n\n" + source + "\n\n" + strings.Replace(tr.steps, `",`, `", on_error=fail,`, 1) +
 		"\n\n@sink(\"" + uri + `", name="out", on_error=fail` + options + ")\n"
 }
 
 // Random pipelines write every kind of S3 sink, while calls fail and connectors, workers and the coordinator are
 // killed. DuckDB must then read the rows of a local run, in their order, and nothing else may be left in the bucket.
-// The copy that language 0.4 keeps must have those rows too. RUNINK_FAULTS sets the number of failures.
+// The copy that a stored plan keeps must have those rows too. RUNINK_FAULTS sets the number of failures.
 func TestStagedRuns(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	s := newStagedTrials(t)
@@ -98,10 +100,10 @@ func TestStagedRunsWithLargeFiles(t *testing.T) {
 	writeRows(t, filepath.Join(s.dir, "large.csv"), 40_000, 1200)
 	const all = `@step("filter", where="amount >= 0")`
 	for seed, key := range []string{"rows.csv", "rows.parquet", "day={day}/rows.csv.gz", "{day}.parquet", "rows.parquet", "rows-{#}.jsonl"} {
-		s.check(t, trial{language: "0.5", source: "large", steps: all, key: key}, uint64(seed))
+		s.check(t, trial{source: "large", steps: all, key: key}, uint64(seed))
 	}
 	for seed, key := range []string{"rows.parquet", "day={day}/rows.csv.gz"} {
-		s.check(t, trial{language: "0.4", source: "large", steps: all, key: key}, uint64(9+seed))
+		s.check(t, trial{keepsCopy: true, source: "large", steps: all, key: key}, uint64(9+seed))
 	}
 }
 
@@ -168,7 +170,7 @@ func (s *stagedTrials) check(t *testing.T, tr trial, seed uint64) {
 		t.Fatal(err)
 	}
 
-	p := s.runs.Compile(s.dir, tr.dsl(other.URI, `, endpoint="`+s.runs.Endpoint+`"`))
+	p := s.runs.Compile(s.dir, tr.dsl(other.URI, `, endpoint="`+s.runs.Endpoint+`"`), tr.keepsCopy)
 	res, err := s.runs.Run(p, s.dir, seed)
 	if (err != nil) != tr.fails || err != nil && !strings.Contains(err.Error(), "duplicateValues") {
 		t.Fatalf("seed %d: %+v: the run ended with %v", seed, tr, err)

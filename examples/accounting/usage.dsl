@@ -1,6 +1,5 @@
 # Reserved and used CPU hours, by account and user. Run it with:
 # runink accounting > jobs.jsonl && runink run --local usage.dsl
-@nulls(sql)
 Feature: Use of the cluster
 
   Scenario: Hours by account and user

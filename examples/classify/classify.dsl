@@ -1,5 +1,5 @@
 # A model in Python assigns a topic to each support ticket. See README.md for how to run it.
-@herd("support") @nulls(sql)
+@herd("support")
 Feature: The topics of support tickets
 
   Scenario: Tickets by topic

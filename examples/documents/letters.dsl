@@ -1,5 +1,5 @@
 # A model assigns a topic to each letter in a folder of PDF files. See README.md for how to run it.
-@language("0.5") @herd("support")
+@herd("support")
 Scenario: Label the letters
 
   @source("file://letters/*.pdf", format=blob, name="files")

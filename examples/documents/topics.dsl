@@ -1,5 +1,5 @@
 # Counts the annotations of letters.dsl after each of its runs. See README.md for how to run it.
-@language("0.5") @herd("support") @schedule(on=[letters])
+@herd("support") @schedule(on=[letters])
 Scenario: Letters by topic
 
   @step("sql", on_error=fail)

@@ -1,5 +1,5 @@
 # Which airports do flights leave late from? Run it with: runink run flights.dsl
-@herd("analytics") @owner("ops@example.org") @nulls(sql)
+@herd("analytics") @owner("ops@example.org")
 Feature: Flight delays
 
   @param("min_delay", type=float, default=15)

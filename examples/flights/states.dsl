@@ -1,6 +1,5 @@
 # The ten states with the longest flight delays, from two files and without Go code. Run it with:
 # runink run --local states.dsl
-@nulls(sql)
 Feature: Late flights by state
 
   Scenario: The latest ten

@@ -1,6 +1,6 @@
 # A shop keeps its orders in an object store and its customers in a database. Which orders are
 # large, and what does each country buy on each day? See README.md for how to run it.
-@herd("shop") @owner("ops@example.org") @nulls(sql)
+@herd("shop") @owner("ops@example.org")
 Feature: The orders of a shop
 
   @requires(cpu=0.5, memory="256Mi")

@@ -1,5 +1,5 @@
 # A model assigns a topic to each support ticket. See README.md for how to run it.
-@herd("support") @owner("support@example.org") @nulls(sql)
+@herd("support") @owner("support@example.org")
 Feature: The topics of support tickets
 
   @param("sure", type=float, default=0.7)

@@ -17,11 +17,11 @@ import (
 )
 
 // Devel is the version of the source between two releases. It is a pre-release of the latest release's first patch,
-// so it sorts before any later release. A pre-release of the next minor version would not: dpkg sorts 0.5.0~dev
-// after 0.5.
+// so it sorts before any later release. A pre-release of the next minor version would not: dpkg sorts 0.6.0~dev
+// after 0.6.
 //
 // Tests in tools/packages compare it with the changelog and with the clients' manifests.
-const Devel = "v0.4.1-dev"
+const Devel = "v0.5.1-dev"
 
 // Info describes a binary.
 type Info struct {

@@ -13,10 +13,10 @@ func (p *Plan) RunsOn(arch string) bool {
 }
 
 // SetArchs records the architectures that the bundle's binaries are built for. If the only architecture is amd64, it
-// leaves Archs empty, so that earlier releases can still read the plan.
+// leaves Archs empty.
 func (p *Plan) SetArchs(archs []string) {
 	p.Archs = nil
 	if p.HasPrograms() && !slices.Equal(archs, []string{"amd64"}) {
-		p.Archs, p.Version = archs, max(p.Version, 3)
+		p.Archs = archs
 	}
 }

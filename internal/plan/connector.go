@@ -13,7 +13,7 @@ type ConnectorInfo struct {
 	// Hosts lists the addresses that the connector connects to, as sorted host:port strings. They may contain
 	// ${param}.
 	Hosts []string `json:"hosts,omitempty"`
-	// Audience is that of the identity tokens which a cluster issues to the connector. It requires plan version 5.
+	// Audience is that of the identity tokens which a cluster issues to the connector.
 	Audience string `json:"audience,omitempty"`
 	// ExactlyOnce is true if each row is delivered to the sink exactly once, even after a failure. Otherwise
 	// delivery is at-least-once.
@@ -88,10 +88,10 @@ func (p *Plan) SinkGroup(output string) []string {
 	return []string{output}
 }
 
-// HasSinkGroups reports whether any slice publishes several sinks, which requires plan version 4.
+// HasSinkGroups reports whether any slice publishes several sinks.
 func (p *Plan) HasSinkGroups() bool {
 	return slices.ContainsFunc(p.Slices, func(s Slice) bool { return s.Publish && len(s.Blocks) > 1 })
 }
 
-// ReceivesPushes reports whether the block is a source to which clients send rows. It requires plan version 4.
+// ReceivesPushes reports whether the block is a source to which clients send rows.
 func (b *Block) ReceivesPushes() bool { return b.Kind == KindSource && Scheme(b.URI) == "push" }

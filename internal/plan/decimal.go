@@ -145,3 +145,11 @@ func WideUnits(b []byte, scale int) (Wide, error) {
 	w, _ := WideOf(n) // 38 digits always fit in 128 bits
 	return w, nil
 }
+
+// Widened returns the type for sums or products of typ: a decimal gets 38 digits.
+func Widened(typ string) string {
+	if scale, isDecimal := Scale(typ); isDecimal {
+		return WideDecimal(scale)
+	}
+	return typ
+}

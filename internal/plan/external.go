@@ -22,7 +22,7 @@ type External struct {
 	Files []string `json:"files,omitempty"`
 	// System names the root file system of the step's slice in a cluster.
 	System string `json:"system,omitempty"`
-	// Packages is nil unless the step brings its own Python packages. It requires plan version 5.
+	// Packages is nil unless the step brings its own Python packages.
 	Packages *Packages `json:"packages,omitempty"`
 
 	Input  []string `json:"input"`  // the columns that the process receives

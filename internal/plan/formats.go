@@ -6,7 +6,7 @@ import "slices"
 // some engine binaries link it.
 var basicFormats = []string{"csv", "jsonl", "json"}
 
-// BlobFormat is the format of a source that has one row for each file. It requires plan version 5.
+// BlobFormat is the format of a source that has one row for each file.
 const BlobFormat = "blob"
 
 // HasExtendedFormat reports whether the block reads or writes a file format that only some engine binaries support.

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// TableScheme starts the URI of a managed table, which Runink stores itself. Such a block requires plan version 5.
+// TableScheme starts the URI of a managed table, which Runink stores itself.
 const TableScheme = "table://"
 
 // AnnotationsTable is the read-only table of a herd's annotations. It has no versions, and is read as AnnotationsFormat.

@@ -10,8 +10,7 @@ import (
 type Marks map[string][]Field
 
 // ProgramReadsMarks is the comment in the SBOM of a bundle whose own program always obeys the marks in plan.json.
-// Programs of release 0.4 and earlier may use the plan that they embed. It is not a field of the plan, because that
-// would keep all Go steps off the workers of release 0.4.
+// The program in a stored bundle without it may use the plan that it embeds.
 const ProgramReadsMarks = "The program reads plan.json from its bundle."
 
 // WithMarks returns a plan in which the marked columns, and all columns that derive from them, are PII. It differs
@@ -41,7 +40,7 @@ func (p *Plan) WithMarks(marks Marks) *Plan {
 		return p
 	}
 	m.propagate()
-	m.Version = max(p.Version, 2) // see SetVersion
+	m.Version = max(p.Version, 2) // The programs in a bundle of version 1 know no masks.
 	return m.Plan
 }
 

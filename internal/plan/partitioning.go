@@ -10,7 +10,7 @@ import (
 )
 
 // Partitioning divides time into intervals. Each run of a partitioned pipeline processes one of them. It is compiled from
-// @partitioned, and requires plan version 5.
+// @partitioned.
 type Partitioning struct {
 	By    string `json:"by"`             // one of PartitionUnits
 	Since string `json:"since"`          // the name of the first partition

@@ -18,26 +18,9 @@ import (
 	"time"
 )
 
-// Version is the newest plan.json version that this code can read. Readers reject newer versions. Each plan is given
-// the oldest version whose readers run it correctly (see Plan.SetVersion), so that nodes on the previous release can
-// still run every pipeline that uses no newer feature.
-//
-//	1  release 0.1
-//	2  file format options in sources; missing-value handling in contracts; more steps and
-//	   formats; language models, annotations, quality rules and masks
-//	3  columns of unknown origin declared free of personal data; directories, more formats and
-//	   nested values in sources; SQL null semantics; more steps, join kinds and functions; GPUs;
-//	   windows, streaming sources and steps that run in several slices; arm64 binaries
-//	4  table location options in sources; sinks that omit partition columns from their files;
-//	   workbook sinks; lists with nulls, typed struct members, numeric conversions and
-//	   aggregates over empty input; file names on the edges between slices; more functions;
-//	   slices that share a process; one entry for all copies of a slice, and one edge for all
-//	   pairs of copies; Python and exec steps
-//	5  stated pipeline names; sinks that keep their rows after --reread; workbooks in archives;
-//	   namespace prefixes of XML rows; quality rules in SQL; @parallel as a number of workers;
-//	   staged sinks; managed tables, and schedules that follow them; partitions; Python
-//	   packages; @egress on external steps; whole files as rows
-const Version = 5
+// Version is the version of plan.json that the compiler writes. Readers reject newer versions, and package migrate
+// converts stored plans that the engine cannot run as they are.
+const Version = 6
 
 // Plan is one compiled scenario.
 type Plan struct {
@@ -50,17 +33,17 @@ type Plan struct {
 	Module   string `json:"module,omitempty"` // from @module: a catalog layer such as "bronze"
 	Source   string `json:"source"`           // base name of the .dsl file
 
-	// Text is the content of that file, for the web UI. Only a plan of version 5 that can have a schedule has it.
+	// Text is the content of that file, for the web UI. Only a plan that can have a schedule has it.
 	Text string `json:"text,omitempty"`
 
-	// Named is true if Name comes from @name. It requires plan version 5.
+	// Named is true if Name comes from @name.
 	Named bool `json:"named,omitempty"`
 
 	// Nulls is NullsSQL if expressions use SQL's three-valued logic.
 	Nulls string `json:"nulls,omitempty"`
 
 	// OrdersBranches is true if a block that merges branches of one stream receives them one after another. Otherwise
-	// their rows interleave batch by batch. It requires plan version 5.
+	// their rows interleave batch by batch.
 	OrdersBranches bool `json:"orders_branches,omitempty"`
 	// SamplesByFile is true if the positions of a file's rows do not depend on the files before it, as in a task. It
 	// requires SamplesOnlyRecords. Tasks then select the same rows as an undivided run.
@@ -255,7 +238,7 @@ type Block struct {
 	// TableColumns holds the columns that the managed table of a source without a contract had at compile time.
 	TableColumns []TableColumn `json:"table_columns,omitempty"`
 	// Range holds the rows that a sink with mode=overwrite replaces, and to which it is limited. The pipeline needs no
-	// other rows of a source that has one. It requires plan version 5.
+	// other rows of a source that has one.
 	Range *TimeRange `json:"range,omitempty"`
 	// Connector is set if a connector reads or writes the URI.
 	Connector *ConnectorInfo `json:"outside,omitempty"`
@@ -279,7 +262,7 @@ type Block struct {
 
 	Requires Requires `json:"requires,omitzero"`
 	Affinity Affinity `json:"affinity,omitzero"`
-	// Workers is the argument of @parallel in a batch plan without copies, or 0. It requires plan version 5.
+	// Workers is the argument of @parallel in a batch plan without copies, or 0.
 	Workers int `json:"workers,omitempty"`
 	// Secrets lists the secrets that the block may read, sorted by path, variable and file.
 	Secrets []Secret `json:"secrets,omitempty"`

@@ -23,8 +23,7 @@ type ReadOptions struct {
 	// Bytes lists the Parquet columns that have no logical type in the file and contain binary data rather than
 	// text.
 	Bytes []string `json:"bytes,omitempty"`
-	// Nested is true if a Parquet file contains structs or maps. Engines that support only plan version 2 reject
-	// such files.
+	// Nested is true if a Parquet file contains structs or maps.
 	Nested bool `json:"nested,omitempty"`
 	// Unpack is true if the files may be compressed with bzip2 or xz, or may be ZIP archives.
 	Unpack bool   `json:"unpack,omitempty"`
@@ -41,12 +40,10 @@ type ReadOptions struct {
 
 // HasOptions reports whether any option is set.
 func (r *ReadOptions) HasOptions() bool {
-	return r.Inferred || r.NoHeader || r.Partitions || r.Delimiter+r.Encoding+r.Decimal+r.Thousands+r.Compression != "" || len(r.Null)+len(r.InferredNullMarkers) > 0 || r.needsPlanV3() || !r.isZero()
-}
-
-// needsPlanV3 reports whether r uses an option that was added in plan version 3.
-func (r *ReadOptions) needsPlanV3() bool {
-	return len(r.Bytes) > 0 || r.Nested || r.NeedsExtraDecoder()
+	hasFlag := r.Inferred || r.NoHeader || r.Partitions || r.Nested
+	hasText := r.Delimiter+r.Encoding+r.Decimal+r.Thousands+r.Compression != ""
+	hasList := len(r.Null)+len(r.InferredNullMarkers)+len(r.Bytes) > 0
+	return hasFlag || hasText || hasList || r.NeedsExtraDecoder() || !r.isZero()
 }
 
 // NeedsExtraDecoder reports whether the options require a decoder that only some engine binaries link.

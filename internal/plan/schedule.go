@@ -8,7 +8,7 @@ type Schedule struct {
 	Zone    string `json:"zone,omitempty"` // IANA time zone name; empty means UTC
 	Missed  string `json:"missed"`         // run or skip
 	Overlap string `json:"overlap"`        // wait, skip or allow
-	// On holds the sorted names of the managed tables whose commits start a run. It requires plan version 5.
+	// On holds the sorted names of the managed tables whose commits start a run.
 	On []string `json:"on,omitempty"`
 }
 

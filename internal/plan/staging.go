@@ -6,7 +6,7 @@ import (
 )
 
 // Staging marks a batch sink whose connector receives the rows before the commit, from the processes that produce
-// them. The sink's part then holds a manifest of receipts instead of rows, unless it KeepsCopy. It requires plan version 5.
+// them. The sink's part then holds a manifest of receipts instead of rows, unless it KeepsCopy.
 type Staging struct {
 	// These are the fields of connector.Staging.
 	MaxChunks      int   `json:"max_chunks"`

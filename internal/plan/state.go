@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"strings"
 )
 
@@ -24,33 +23,6 @@ const positionsPrefix = "positions in "
 func (s State) IsSourcePosition() bool { return !s.Rows && strings.HasPrefix(s.Shape, positionsPrefix) }
 
 const changelogInfix = " and a changelog of "
-
-// SavedAs says how the pipeline that wrote a checkpoint read a source.
-type SavedAs string
-
-// The values of SavedAs.
-const (
-	SavedAsRows  SavedAs = "rows"
-	SavedAsTable SavedAs = "table" // see Flow.Changelog
-)
-
-// WithSavedStates returns a copy of inferred in which each source that has one of the states has SavedAs.
-func WithSavedStates(inferred map[string]InferredSource, states map[string]State) map[string]InferredSource {
-	all := map[string]InferredSource{}
-	maps.Copy(all, inferred)
-	for block, state := range states {
-		if !strings.HasPrefix(state.Shape, positionsPrefix) {
-			continue
-		}
-		source := all[block]
-		source.SavedAs = SavedAsRows
-		if strings.Contains(state.Shape, changelogInfix) {
-			source.SavedAs = SavedAsTable
-		}
-		all[block] = source
-	}
-	return all
-}
 
 const incrementalPrefix = "incremental "
 

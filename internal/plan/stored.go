@@ -19,7 +19,7 @@ const (
 const Int128 = "int128"
 
 // IntervalText occurs only in the shapes that a sink records. The column holds intervals in a database's spelling, which
-// a query of language 0.4 must still see as text.
+// a stored plan may read as text.
 const IntervalText = "interval text"
 
 const enum = "enum"
@@ -52,11 +52,6 @@ func (f *Field) Labels() (labels []string) {
 // HasIntervals reports whether the field, or a part of it, is stored as Interval.
 func (f *Field) HasIntervals() bool {
 	return f.Stored == Interval || strings.Contains(f.Stored, "["+Interval+"]")
-}
-
-// needsVersion5 reports whether the field, or a part of it, has a Stored value that release 0.4 would misread.
-func (f Field) needsVersion5() bool {
-	return f.IsEnum() || f.Stored == Int128 || strings.Contains(f.Stored, "["+enum) || strings.Contains(f.Stored, "["+Int128)
 }
 
 // maxFixedLength is the maximum length of a fixed-length byte column. Longer values are stored as variable-length

@@ -25,8 +25,7 @@ type Stream struct {
 type InferredSource struct {
 	Arguments string `json:"said"` // the source's arguments
 	Format    string `json:"format,omitempty"`
-	// Precisions holds the connector.Column.Precision that each column of a CDC source had when it was first copied.
-	// Engines do not read it, so it needs no plan version.
+	// Precisions occurs only in stored state. Nothing reads it, but all replicas must encode that state alike.
 	Precisions map[string]string `json:"precisions,omitempty"`
 	// The remaining fields are set only for a source without a contract.
 	Fields             []Field      `json:"fields,omitempty"`
@@ -36,9 +35,6 @@ type InferredSource struct {
 	SampledShapes map[string]string `json:"sampled_shapes,omitempty"`
 	// NestedColumns lists the JSON columns of a CDC source that are arrays or records in their database.
 	NestedColumns []string `json:"nested_columns,omitempty"`
-
-	// SavedAs is derived from the checkpoint by WithSavedStates. It is never part of a plan or of stored state.
-	SavedAs SavedAs `json:"saved_as,omitempty"`
 }
 
 // Flow holds the streaming settings of a block with unbounded rows: a streaming source or any block downstream of
@@ -46,9 +42,9 @@ type InferredSource struct {
 type Flow struct {
 	// Polled is true if the source is polled for new files or splits. Otherwise the source pushes a feed of lines.
 	Polled bool `json:"polled,omitempty"`
-	// Changelog is true if each output row either adds a row or retracts an earlier one. It requires plan version 4.
+	// Changelog is true if each output row either adds a row or retracts an earlier one.
 	Changelog bool `json:"changelog,omitempty"`
-	// Changes is set for a source that has a row store or is a changelog. It requires plan version 4.
+	// Changes is set for a source that has a row store or is a changelog.
 	Changes *Changes `json:"changes,omitempty"`
 	// EventTime defines the event time of a source. It is nil if no step needs event time.
 	EventTime *EventTime `json:"clock,omitempty"`
@@ -56,7 +52,7 @@ type Flow struct {
 	Numbered bool `json:"numbered,omitempty"`
 	// AtLeastOnce is true if a sink's connector receives rows immediately instead of after their checkpoint commits.
 	AtLeastOnce bool `json:"at_least_once,omitempty"`
-	// MergesReread is true if a keyed sink keeps its earlier rows after --reread. It requires plan version 5.
+	// MergesReread is true if a keyed sink keeps its earlier rows after --reread.
 	MergesReread bool `json:"merges_reread,omitempty"`
 	// A numbered sink collects checkpoints in one file until the file's age reaches RollAfter or its size reaches
 	// RollSize bytes.
@@ -152,12 +148,12 @@ type Timed struct {
 	Size   time.Duration `json:"size,omitempty"`  // window length; for a session window, the gap
 	Every  time.Duration `json:"every,omitempty"` // interval between window starts
 	Zone   string        `json:"zone,omitempty"`  // time zone whose days the windows are aligned to
-	// Calendar is Weeks or Months if windows start on Mondays or on the first days of months. It requires plan version 4.
+	// Calendar is Weeks or Months if windows start on Mondays or on the first days of months.
 	Calendar string `json:"calendar,omitempty"`
-	// Early is true if an aggregate also emits the results of open windows. It requires plan version 4.
+	// Early is true if an aggregate also emits the results of open windows.
 	Early bool `json:"early,omitempty"`
 
-	// Ordered is true if a window step or an as-of join processes its rows in event time order. It requires plan version 4.
+	// Ordered is true if a window step or an as-of join processes its rows in event time order.
 	Ordered bool `json:"ordered,omitempty"`
 	// History is the number of rows that such a window step keeps for each key.
 	History int `json:"history,omitempty"`
@@ -175,7 +171,7 @@ type Timed struct {
 	Latest bool `json:"latest,omitempty"`
 
 	// Incremental is true if the step keeps its result equal to that of a batch run over the rows so far, by emitting
-	// the result's changes at each checkpoint. It requires plan version 4.
+	// the result's changes at each checkpoint.
 	Incremental bool `json:"incremental,omitempty"`
 	// AppendOnly is true if no input of an incremental step is a changelog.
 	AppendOnly bool `json:"append_only,omitempty"`

@@ -38,7 +38,7 @@ type TableOptions struct {
 	// for pipelines that rely on the column names that this simpler method produces. It does not affect runs, which
 	// always use the names in the plan.
 	SimpleHeader bool `json:"simple_header,omitempty"`
-	// NeedsVersion4 is true if the sampled files contain something that older engines misread, such as a totals row.
+	// NeedsVersion4 occurs only in stored state. Nothing reads it, but all replicas must encode that state alike.
 	NeedsVersion4 bool `json:"needs_version_4,omitempty"`
 }
 

@@ -31,7 +31,7 @@ func (p *Plan) TaskSlices() (ordered []*Slice, whyNot string) {
 	case slices.ContainsFunc(all, func(s *Slice) bool { return s.Region != all[0].Region }):
 		return nil, "it consists of unconnected parts"
 	case p.Version < 5 && slices.ContainsFunc(all, func(s *Slice) bool { return s.Affinity.SpreadNode || len(s.Affinity.ColocateWith) > 0 }):
-		// Any node may become the coordinator of such a plan, and release 0.4 would refuse it.
+		// The engine in such a bundle would refuse to coordinate it.
 		return nil, "@affinity places its slices relative to each other"
 	case len(all) > maxTaskSlices || len(p.Blocks) > maxTaskBlocks:
 		return nil, fmt.Sprintf("it has more than %d slices, or several slices and more than %d blocks", maxTaskSlices, maxTaskBlocks)

@@ -74,10 +74,3 @@ func FieldIndex(fields []Field, name string) int {
 	}
 	return -1
 }
-
-// typeNeedsPlanV2 reports whether typ was added in plan version 2.
-func typeNeedsPlanV2(typ string) bool {
-	_, list := Element(typ)
-	_, decimal := Scale(typ)
-	return list || decimal || typ == "json"
-}

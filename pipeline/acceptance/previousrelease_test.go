@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os/exec"
 	"slices"
@@ -18,14 +17,6 @@ import (
 )
 
 var releaseSeeds = flag.Uint64("release-seeds", 300, "number of pipelines to compare with the previous release")
-
-// corrections lists the wrong results of the previous release, by the warning that a corrected result must have.
-var corrections = []string{
-	"repeats the header",
-	"without its blank cells",
-	"rows with only text",
-	"has that name in all rows",
-}
 
 // untidyFiles generates small files whose column v has values of one kind, and a few that do not fit.
 type untidyFiles struct {
@@ -83,7 +74,7 @@ func (g *untidyFiles) file(format string) string {
 
 // pipeline writes the input files to dir, and returns a pipeline that reads them, and their text.
 func (g *untidyFiles) pipeline(dir string) (dsl, data string) {
-	g.usual = strings.Fields(g.pick("1 9 10", "1 9 10", "2.5 3", "1.10 1.1", "2024-05-01", "true false", "a b"))
+	g.usual = strings.Fields(g.pick("1 9 10", "1 9 10", "2.5 3", "2024-05-01", "true false", "a b"))
 	g.odd = []string{g.pick("", " ", ".5"), g.pick("", " ", "\u00a0", "-.5", "−2", "NA", "x", "4")}
 	format := g.pick("csv", "txt", "jsonl", "jsonl", "xlsx", "xlsx", "xml", "xml", "xml")
 	for i := range 1 + g.IntN(4)/3 {
@@ -103,11 +94,11 @@ func (g *untidyFiles) pipeline(dir string) (dsl, data string) {
 		`@step("derive", c="$ + $")`, `@step("aggregate", key=[], n="sum($)")`, `@step("aggregate", key=[], n="max($)")`,
 		query(`SELECT * FROM src WHERE "$" <> 'v'`), query(`SELECT count("$") AS n FROM src`), query(`SELECT sum("$") AS n FROM src`))
 	options := g.pick("", "", "", "", "", "", `, types=["$=string"]`, `, types=["$=float64"]`)
-	dsl = fmt.Sprintf("%s\nFeature: F\n\n@source(\"file://in*.%s\", name=src%s)\n\n%s\n\n@sink(\"file://out.jsonl\")\n\n@dlq(\"file://bad.jsonl\")\n", g.pick("", "@nulls(sql)"), format, options, step)
+	dsl = fmt.Sprintf("@language(\"0.5\") %s\nFeature: F\n\n@source(\"file://in*.%s\", name=src%s)\n\n%s\n\n@sink(\"file://out.jsonl\")\n\n@dlq(\"file://bad.jsonl\")\n", g.pick("", "@nulls(reject)"), format, options, step)
 	return strings.ReplaceAll(dsl, "$", column), data
 }
 
-// A pipeline without a language version that succeeds with the previous release must give the same rows.
+// A pipeline that succeeds with the previous release must give the same rows.
 //
 //test:covers pipeline/format pipeline/infer pipeline/compile pipeline/lang
 func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
@@ -117,7 +108,7 @@ func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	counts := map[string]int{}
+	var refused uint64
 	for seed := range *releaseSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			dir := t.TempDir()
@@ -126,43 +117,19 @@ func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), string(previous), "run", "--local", "p.dsl")
 			cmd.Dir = dir
 			if err := cmd.Run(); errors.As(err, new(*exec.ExitError)) {
-				counts["refused by the release"]++
+				refused++
 				return
 			} else if err != nil {
 				t.Fatal(err)
 			}
-			want := outcome{rows: lines(t, dir, "out.jsonl"), deadLetters: lines(t, dir, "bad.jsonl")}
+			want := lines(t, dir, "out.jsonl")
 			got := run(t, dir, dsl)
-			verdict := compareWithRelease(got, want, warnings(t, dir)+got.notes)
-			if counts[verdict]++; verdict == differs {
-				t.Errorf("%s%sgot  %s, %v\nwant %s", data, strings.ReplaceAll(dsl, "\n\n", " "), got.rows, got.err, want.rows)
+			if got.err != nil || !slices.Equal(got.rows, want) {
+				t.Errorf("%s%sgot  %s, %v\nwant %s", data, strings.ReplaceAll(dsl, "\n\n", " "), got.rows, got.err, want)
 			}
 		})
 	}
-	for _, verdict := range slices.Sorted(maps.Keys(counts)) {
-		t.Logf("%5d %s", counts[verdict], verdict)
-	}
-	if uint64(counts["refused by the release"]) > *releaseSeeds/2 {
+	if refused > *releaseSeeds/2 {
 		t.Error("the release refused most pipelines, so little was compared")
 	}
-}
-
-const differs = "different"
-
-func compareWithRelease(got, want outcome, messages string) (verdict string) {
-	unread := func(o outcome) int { return strings.Count(strings.Join(o.deadLetters, ""), `"step":"src"`) }
-	switch {
-	case got.err != nil || unread(got) > unread(want):
-		return differs
-	case slices.Equal(slices.Sorted(slices.Values(got.rows)), slices.Sorted(slices.Values(want.rows))):
-		return "same"
-	case unread(got) < unread(want):
-		return "reads rows that the release rejected"
-	}
-	for _, warning := range corrections {
-		if strings.Contains(messages, warning) {
-			return "corrected: " + warning
-		}
-	}
-	return differs
 }

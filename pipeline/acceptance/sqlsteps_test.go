@@ -1,13 +1,11 @@
 package acceptance
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/local"
@@ -255,28 +253,4 @@ func exampleProblems(t *testing.T, dir, dsl string) (problems string) {
 		problems += result.Err
 	}
 	return problems
-}
-
-func TestPlanLimit(t *testing.T) {
-	for step, want := range map[string]string{
-		sqlStep("SELECT nullif(price, 0) AS p FROM orders"):                           "",
-		sqlStep("SELECT why::uuid AS u FROM blocked"):                                 "step q needs plan version 5",
-		`@step("limit", n=9, from=orders) @quality("sql", name=r, holds="price > 0")`: "rule r needs plan version 5",
-	} {
-		dir, dsl := shopPipeline(t, "0.4", step, false)
-		for _, limit := range []int{compile.MinPlanLimit, plan.Version} {
-			ctx := compile.WithPlanLimit(t.Context(), func(context.Context) (int, error) { return limit, nil })
-			r, err := compile.Source(ctx, dir, "p.dsl", []byte(dsl))
-			switch {
-			case err != nil:
-				t.Fatal(err)
-			case want != "" && limit < plan.Version:
-				if r.Plans != nil || !strings.Contains(r.Diags.Render(), want) {
-					t.Errorf("%s: got %q, want %q", step, r.Diags.Render(), want)
-				}
-			case r.Plans == nil || r.Plans[0].Version > limit:
-				t.Errorf("%s: no plan within version %d\n%s", step, limit, r.Diags.Render())
-			}
-		}
-	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Some values can be interpreted in two ways: 1.10 is a price or a section number, and month=09 is a code or a
-// number. An ambiguous column gets the default interpretation, for compatibility with earlier releases. The other
+// number. An ambiguous column gets the default interpretation. The other
 // interpretation, called the alternative, is used only if the pipeline does not compile otherwise, or if the default
 // would give a wrong result. To decide, the compiler recompiles the pipeline with each alternative that might help.
 
@@ -28,7 +28,7 @@ func alternativeKey(a *lint.AmbiguousColumn) graph.Ref {
 		return graph.Ref{Block: source, Field: untidyPrefix + a.Field.Name}
 	case infer.RowText:
 		return graph.Ref{Block: source, Field: rowTextKey}
-	case infer.SingleValue, infer.MovedValue:
+	case infer.SingleValue:
 		return graph.Ref{Block: source, Field: singlePrefix + a.Path}
 	case infer.PlainValue:
 		return graph.Ref{Block: source, Field: plainPrefix + a.Path}
@@ -86,37 +86,25 @@ func candidateGroups(ambiguous []*lint.AmbiguousColumn, hasErrors bool, src []by
 			groups = append(groups, byKind[kind])
 		}
 	}
-	return append(groups, untidy...) // These come last, so that a pipeline of release 0.4 gets the alternatives that it had.
+	return append(groups, untidy...)
 }
 
 // applyAlternatives gives the columns of a source the interpretations that were chosen for this attempt.
 func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 	t.ReadOptions.SimpleHeader = false
-	accept := func(alternative infer.Alternative) bool {
-		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
-		isDefault := a.Correction != ""
-		if !s.Language.ReadsLiterally {
-			isDefault, a.Correction = true, ""
-		}
-		a.Chosen, s.ambiguous = s.alternatives[alternativeKey(a)], append(s.ambiguous, a)
-		return isDefault != a.Chosen
-	}
-	t.Tidy(accept)
-	if !s.Language.KeepsDeclaredTypes {
-		s.keepReleasedShapes(b, t, accept)
-	}
+	t.Tidy(func(literal infer.Alternative) bool {
+		a := &lint.AmbiguousColumn{Alternative: literal, Source: b}
+		a.Chosen = s.alternatives[alternativeKey(a)]
+		s.ambiguous = append(s.ambiguous, a)
+		return !a.Chosen
+	})
 	for _, alternative := range t.Alternatives() {
-		if alternative.Kind == infer.DecimalText && t.HasSchema() && s.Language.KeepsDeclaredTypes {
+		if alternative.Kind == infer.DecimalText && t.HasSchema() {
 			continue
 		}
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
-		if a.IsSectionNumber() && !s.Language.GuessesSectionNumbers {
-			a.Likely = false
-		}
 		if a.Chosen = s.alternatives[alternativeKey(a)]; a.Chosen && a.Kind == infer.PaddedNumber {
 			t.Retype(a.Field, a.Field.Type) // decoders reject 09 unless the type is declared explicitly
-		} else if a.Chosen && a.Field.Stored == plan.Interval && !s.Language.KeepsDeclaredTypes {
-			t.HoldIntervalsAsText(a.Field)
 		} else if a.Chosen && a.Kind != infer.SimpleHeader && a.Path == "" {
 			t.Retype(a.Field, "")
 		}

@@ -13,7 +13,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 	slices, regions := placement.Place(s.Graph)
 	s.computeLineage()
 	p := &plan.Plan{
-		Name: s.name, Named: s.nameAt != nil, Feature: s.file.Feature.Title(), Scenario: s.ast.Title(),
+		Version: plan.Version, Name: s.name, Named: s.nameAt != nil, Feature: s.file.Feature.Title(), Scenario: s.ast.Title(),
 		Herd: s.herd, Owner: s.owner, Module: s.module, Source: s.file.Name, Schedule: s.schedule, Partitioned: s.partitioned, Stream: s.Stream,
 		Params: s.Params.List, Schemas: map[string]plan.Schema{}, Columns: s.columns, Definitions: s.definitions,
 		Edges: s.Edges, Slices: slices, Regions: regions,
@@ -51,28 +51,11 @@ func (s *scenario) buildPlan() *plan.Plan {
 	if s.usesSQLNulls {
 		p.Nulls = plan.NullsSQL
 	}
-	p.OrdersBranches = s.Language.OrdersBranches && p.Stream == nil && s.MergesBranches()
-	p.SamplesByFile = s.Language.SamplesByFile && p.Stream == nil && p.SamplesOnlyRecords()
+	p.OrdersBranches = p.Stream == nil && s.MergesBranches()
+	p.SamplesByFile = p.Stream == nil && p.SamplesOnlyRecords()
 	placement.CheckSameSlice(s.Graph, p)
 	placement.CheckKeyOrder(s.Graph, p)
-	p.SetVersion(s.minimumVersion(p))
 	return p
-}
-
-// minimumVersion returns the oldest plan version that supports every step, argument and function that the pipeline
-// uses.
-func (s *scenario) minimumVersion(p *plan.Plan) int {
-	switch {
-	case slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Mask && !p.WritesPII(&b) }):
-		return 5 // Earlier releases lack the catalog's marks, and would write the values unmasked.
-	case s.NeedsV5:
-		return 5
-	case s.NeedsV4:
-		return 4
-	case s.NeedsV3:
-		return 3
-	}
-	return 1
 }
 
 // computeLineage computes the column lineage of every step.

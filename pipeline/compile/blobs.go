@@ -11,7 +11,6 @@ import (
 
 // checkBlobSource reports a source with format=blob that has no files, such as a database.
 func (s *scenario) checkBlobSource(b *graph.Block) {
-	s.NeedsV5 = true
 	if scheme, _, _ := strings.Cut(b.URI, "://"); !slices.Contains([]string{"file", "s3", "smb"}, scheme) {
 		s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "format blob needs files, and %s has none", b.URI).WithHint("use a file://, s3:// or smb:// URI")
 	}

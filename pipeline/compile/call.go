@@ -23,8 +23,6 @@ func (c *stepCompiler) Args(allowed ...string) []*lang.Arg { return c.s.stepArgs
 func (c *stepCompiler) ReportMissing(key, example string)       { c.s.reportMissingArg(c.b, key, example) }
 func (c *stepCompiler) Params() []plan.Param                    { return c.s.Params.List }
 func (c *stepCompiler) CanReject(canReject bool)                { c.s.markCanReject(c.b, canReject) }
-func (c *stepCompiler) NeedsVersion3()                          { c.s.NeedsV3 = true }
-func (c *stepCompiler) NeedsVersion4()                          { c.s.NeedsV4 = true }
 func (c *stepCompiler) RarelyRejects()                          { markRarelyRejects(c.b) }
 func (c *stepCompiler) SetLineage(field string, from ...string) { setLineage(c.b, field, from) }
 
@@ -67,26 +65,6 @@ func (c *stepCompiler) SubstituteParams(v lang.Value) (src, text string, ok bool
 
 func (c *stepCompiler) SubExpr(v lang.Value, offset int, src string) *expr.Node {
 	return c.s.parseExpr(v, offset, src, c.b.InSchema, inputName(c.b))
-}
-
-func (c *stepCompiler) AllowsNull(a *lang.Arg, warning string) bool {
-	c.s.derivedNulls = true
-	if c.s.resultsNeverNull {
-		c.s.Diags.Add(lang.CodeType, a.KeyPos, len(a.Key), warning, a.Key).Warn().
-			WithHint("to keep these rows, make the later block accept nulls: use a pointer field in Go, or %s ?? 0 in an expression", a.Key)
-	}
-	return !c.s.resultsNeverNull
-}
-
-func (c *stepCompiler) Widened(typ string) string { return c.s.widenedType(typ) }
-
-func (s *scenario) widenedType(typ string) string {
-	scale, decimal := plan.Scale(typ)
-	if !decimal || plan.IsWide(typ) || s.narrowResults {
-		return typ
-	}
-	s.wideResults = true
-	return plan.WideDecimal(scale)
 }
 
 func (c *stepCompiler) Join(kinds ...string) (name string, fields []plan.Field) {

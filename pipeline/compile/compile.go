@@ -70,10 +70,7 @@ type Result struct {
 	Estimates map[string]func() float64
 
 	proposedWidenings graph.Widenings // columns that a recompilation could widen
-	versionCauses     []versionCause  // parallel to Plans
 	tableReads        []cdc.TableRead
-	changeReaders     []changeReader
-	computedTimes     sinkFields
 	decimals          []sourceColumn
 	dependsOnScale    bool // see numeric.DependsOnScale
 	joinsEqualTimes   bool
@@ -171,36 +168,27 @@ func (d *Draft) inlineBuffers(r *Result) {
 
 // options control how a scenario is compiled.
 type options struct {
-	forCluster       bool // the plan is for a bundle, so resolve stops once the steps have too many columns in total
-	resultsNeverNull bool // an aggregate rejects a group instead of returning a derived null
-	sampledNulls     bool // a source column is nullable only if its sample contains a null
-	narrowResults    bool // sums and products of narrow decimals stay narrow
-	strictLists      bool // lists in a file with a schema do not accept null elements
-	timesAsKeys      bool // see logical.Settings
+	forCluster   bool // the plan is for a bundle, so resolve stops once the steps have too many columns in total
+	sampledNulls bool // a source column is nullable only if its sample contains a null
+	strictLists  bool // lists in a file with a schema do not accept null elements
+	timesAsKeys  bool // see logical.Settings
 	// alternatives holds the source columns that get their alternative interpretation. An entry with an empty field
 	// name refers to the source's header.
 	alternatives  map[graph.Ref]bool
 	widenings     graph.Widenings
 	tableReads    []cdc.TableRead
-	changesAsRows []int          // the scenarios that get graph.Graph.ChangesAsRows
 	decimals      []sourceColumn // the columns that get their numeric.WideType
-	releasedSinks sinkFields
 	listings      listings
 	managedTables *tableCache
-	sourceTypes   sourceTypes
 	connectors    connect.FactCache
 	query         *Query  // set if the pipeline was generated for it
 	member        *Member // set if the file belongs to a project
 
-	// MaxPlanVersion is the newest plan version that the cluster runs, or 0 for no limit.
-	MaxPlanVersion int
 }
 
 // assumptions records which permissive types a compilation used. Each of them can be disabled by a field of options.
 type assumptions struct {
-	derivedNulls   bool // an aggregate has a result that expr.Aggregate.DerivedNull can make null
 	unsampledNulls bool // a source may have missing values beyond its sample
-	wideResults    bool // a sum or product of narrow decimals is wide
 	nullElements   bool // a list in a source can have null elements
 	ambiguous      []*lint.AmbiguousColumn
 }
@@ -236,16 +224,12 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		s.options = o
 		s.vars = vars
 		s.directories, s.Files = directories, directories
-		s.PlanLimit = o.MaxPlanVersion
-		s.ChangesAsRows = slices.Contains(o.changesAsRows, i)
-		errorsBefore, _ := r.Diags.Errors()
 		s.resolve()
-		if errorsAfter, _ := r.Diags.Errors(); s.mayReadChangesAsRows() {
-			r.changeReaders = append(r.changeReaders, changeReader{scenario: s, index: i, failed: errorsAfter > errorsBefore})
-		}
 		s.proposeCounted()
 		r.tableReads = append(r.tableReads, cdc.FindTableReads(s.Graph)...)
-		used = assumptions{used.derivedNulls || s.derivedNulls, used.unsampledNulls || s.unsampledNulls, used.wideResults || s.wideResults, used.nullElements || s.nullElements, append(used.ambiguous, s.ambiguous...)}
+		used.unsampledNulls = used.unsampledNulls || s.unsampledNulls
+		used.nullElements = used.nullElements || s.nullElements
+		used.ambiguous = append(used.ambiguous, s.ambiguous...)
 		r.decimals, r.unavailable = slices.Concat(r.decimals, s.proposedDecimals, s.findNumericText()), r.unavailable || s.unavailable
 		r.dependsOnScale = r.dependsOnScale || s.dependsOnScale || slices.ContainsFunc(s.Blocks, numeric.CastsToText)
 		r.joinsEqualTimes = r.joinsEqualTimes || slices.ContainsFunc(s.Blocks, joinsEqualTimes)
@@ -265,28 +249,20 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 	if r.Diags.HasErrors() {
 		return r, used, nil
 	}
-	r.computedTimes = sinkFields{}
 	for _, s := range scenarios {
-		for _, b := range s.Blocks {
-			s.keepReleasedStorage(b, r.computedTimes)
-		}
-		if err := s.chooseTasks(); err != nil {
-			return nil, used, err
-		}
 		p := s.buildPlan()
 		if r.Diags.HasErrors() {
 			r.Plans, r.Examples = nil, nil
 			return r, used, nil
 		}
 		p.CodeDigest = s.codeDigest(src)
-		if err := errors.Join(placement.PruneEdgeColumns(p, s.Language), p.Validate()); err != nil {
+		if err := errors.Join(placement.PruneEdgeColumns(p), p.Validate()); err != nil {
 			return nil, used, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a compiler bug; please report it and include the .dsl file")
 		}
 		p.Index()
 		s.keepText(p, src)
 		r.Plans = append(r.Plans, p)
-		r.versionCauses = append(r.versionCauses, s.versionCause())
 		for _, b := range s.Blocks {
 			r.SourceWarnings[b.Name] = append(r.SourceWarnings[b.Name], b.SourceWarnings...)
 			if b.Estimate != nil {

@@ -72,7 +72,6 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		s.reportConnectorError(b, err, uriError)
 		return
 	}
-	s.NeedsV5 = s.NeedsV5 || facts.BindsParams
 	if e.Sink && len(e.Options) > 0 {
 		s.sinkChecks = append(s.sinkChecks, func() { s.checkSinkColumns(b, e, uriError) })
 	}
@@ -87,7 +86,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		b.RareRejections = append(b.RareRejections, "refused")
 	}
 	b.SinkGroup, b.TakesTimeRanges = facts.SinkGroup, facts.TimeRanges
-	b.IsTable, s.NeedsV4 = facts.Tabular && facts.Operation == "", s.NeedsV4 || facts.Tabular // Changes arrive as a feed, not as files.
+	b.IsTable = facts.Tabular && facts.Operation == "" // Changes arrive as a feed, not as files.
 	s.parseResume(b, facts.Resumes)
 	s.applyStreamingFacts(b, &facts)
 	s.planStaging(b, &facts)
@@ -109,7 +108,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "format= is not supported for %s://", scheme).WithHint("remove it")
 	}
 	b.Format = facts.Format
-	if e.Sink && s.Language.KeepsDeclaredTypes {
+	if e.Sink {
 		s.sinkChecks = append(s.sinkChecks, func() { s.adaptSinkColumns(b) })
 	}
 }
@@ -184,7 +183,6 @@ func (s *scenario) sampleSource(b *graph.Block) (connect.Sample, error) {
 		hint := cmp.Or(errs.HintOf(err), "add a contract")
 		return sample, errs.E(errs.KindOf(err), "read source without its secret", "%w", err).WithHint("%s; or set the environment variable %s to the secret's value", hint, plan.SecretVariable(b.Auth()))
 	}
-	s.sourceTypes[b.Pos] = sample.Types
 	return sample, err
 }
 

@@ -61,7 +61,7 @@ func namesIn(query string, p *plan.Plan) (names []string, _ error) {
 
 func definingQuery(file, text string) *Query {
 	return &Query{
-		File: file, Text: text, Language: lang.NewestVersion(), Table: func(string) string { return "" }, Sink: "-", SinkFormat: parquet.Def.Name, isDefinition: true,
+		File: file, Text: text, Table: func(string) string { return "" }, Sink: "-", SinkFormat: parquet.Def.Name, isDefinition: true,
 	}
 }
 

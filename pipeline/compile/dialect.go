@@ -21,7 +21,7 @@ func (d difference) equal(other difference) bool {
 
 // Differs implements sql.DialectObserver.
 func (x *expansion) Differs(d *sql.Difference, at, width int) {
-	if found := (difference{d, at, width}); (x.s.Stream != nil || d.Schemes == nil) && !slices.ContainsFunc(x.differences, found.equal) {
+	if found := (difference{d, at, width}); x.s.Stream != nil && !slices.ContainsFunc(x.differences, found.equal) {
 		x.differences = append(x.differences, found)
 	}
 }
@@ -38,7 +38,7 @@ func (x *expansion) warnOfDialect() {
 		delete(captured, "postgres")
 	}
 	for _, d := range x.differences {
-		if d.Schemes == nil || slices.ContainsFunc(d.Schemes, func(scheme string) bool { return captured[scheme] }) {
+		if slices.ContainsFunc(d.Schemes, func(scheme string) bool { return captured[scheme] }) {
 			x.s.Diags.Add(lang.CodeSQL, x.pos(d.at), d.width, "%s", d.Message).Warn().WithHint("%s", d.Hint)
 		}
 	}

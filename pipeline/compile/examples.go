@@ -261,11 +261,7 @@ func (s *scenario) parseExampleCell(col exampleColumn, c lang.Cell) (*string, bo
 	if col.field.Stored != "" {
 		notation = "a value of type " + stored.TypeOf(col.field.Shape()).String()
 	}
-	d := s.Diags.Add(lang.CodeExamples, c.Pos, len(c.Raw), "%s: %v", col.name, err).
+	s.Diags.Add(lang.CodeExamples, c.Pos, len(c.Raw), "%s: %v", col.name, err).
 		WithHint("write %s; an empty output cell is not compared, and an empty input cell is the zero value", notation)
-	if col.field.Type == "string" && !s.Language.KeepsDeclaredTypes {
-		d.Warn()
-		return &text, true
-	}
 	return nil, false
 }

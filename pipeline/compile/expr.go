@@ -46,7 +46,7 @@ func (s *scenario) checkExpr(v lang.Value, in *graph.Schema, stream, want string
 	if n.Field != nil {
 		e.Field.Type = n.Field.Type
 	} else if n.HasDecimalProduct() {
-		e.Field.Type = s.widenedType(e.Field.Type)
+		e.Field.Type = plan.Widened(e.Field.Type)
 	}
 	if want != "" && e.Field.Type != want {
 		s.Diags.Add(lang.CodeExpr, v.At(0), len(v.Text), "expression is %s, but must be %s", rule.Article(e.Field.Type), rule.Article(want)).
@@ -79,8 +79,6 @@ func (s *scenario) parseExpr(v lang.Value, offset int, src string, in *graph.Sch
 	e := lint.Expr{Node: n, Stream: stream, In: in, Pos: v.At(offset), Width: len(src)}
 	s.linter.CheckExpr(e, src)
 	s.dependsOnScale = s.dependsOnScale || numeric.DependsOnScale(n)
-	s.NeedsV3, s.NeedsV4 = s.NeedsV3 || n.NeedsVersion3(), s.NeedsV4 || n.NeedsVersion4()
-	s.NeedsV5 = s.NeedsV5 || n.NeedsVersion5()
 	return n
 }
 

@@ -95,8 +95,6 @@ func (s *scenario) inferOrReuseSchema(b *graph.Block) *graph.Schema {
 		b.SampledShapes, b.NestedColumns = previous.SampledShapes, previous.NestedColumns
 		if known := s.inspectionOf(b); known != nil {
 			b.EstimatedRows = known.Rows
-		} else if s.Language.KeepsDeclaredTypes && b.Connector != nil && !b.Flow.Polled { // as in schemaFromConnector
-			s.NeedsV5 = s.NeedsV5 || slices.ContainsFunc(sc.Fields, isReadSinceVersion5)
 		}
 	} else if sc = s.inferSchema(b); sc == nil {
 		return nil
@@ -105,9 +103,7 @@ func (s *scenario) inferOrReuseSchema(b *graph.Block) *graph.Schema {
 	s.noteInspection(b, sc)
 	s.recordInference(b, func(f *plan.InferredSource) {
 		f.Fields, f.ReadOptions, f.NumericTextColumns = slices.Clone(sc.Fields), b.ReadOptions, b.NumericTextColumns
-		if b.Feed.Keyed || slices.ContainsFunc(s.Blocks, isSQLStep) { // Other plans keep their version.
-			f.SampledShapes, f.NestedColumns = b.SampledShapes, b.NestedColumns
-		}
+		f.SampledShapes, f.NestedColumns = b.SampledShapes, b.NestedColumns
 	})
 	return s.widenColumns(b, sc)
 }

@@ -151,20 +151,17 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 		return fail("its file is not valid UTF-8", "if it was saved by a Windows program, add encoding=%q to @source", t.ReadOptions.Encoding)
 	}
 	s.applyAlternatives(b, t)
-	s.recordChangedDefaults(b, t)
-	if (b.Query != nil || s.Language.KeepsDeclaredTypes) && b.Format == "parquet" { // As in other SQL engines, a column's type does not depend on its values.
+	if b.Format == "parquet" { // As in other SQL engines, a column's type does not depend on its values.
 		t.ReadBinaryAsBytes(b.FileOptions().Types)
 	}
 	if s.hasQuery {
 		t.AddQueryWarnings()
 	}
-	if s.Language.KeepsDeclaredTypes {
-		t.AdoptShapes(b.IsStreaming())
-		t.AdoptNanosecondInfinities()
-	}
+	t.AdoptShapes(b.IsStreaming())
+	t.AdoptNanosecondInfinities()
 	b.FallbackColumns = t.FallbackColumns()
 	for _, n := range t.Notes {
-		if n.Topic == format.GuessedHeader && s.Language.KeepsDeclaredTypes {
+		if n.Topic == format.GuessedHeader {
 			return fail("its header is uncertain: "+n.Text, "set header_row= to the header's line number; if the file has only one column, set delimiter=comma")
 		}
 		if n.Warning {

@@ -50,7 +50,7 @@ func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError
 		uriError("%v", err).WithHint(plan.TableNameHint)
 		return
 	}
-	b.URI, b.Format, s.NeedsV5 = plan.TableScheme+name, parquet.Def.Name, true
+	b.URI, b.Format = plan.TableScheme+name, parquet.Def.Name
 	if name == plan.AnnotationsTable {
 		s.checkAnnotationsTable(b)
 	}

@@ -38,15 +38,16 @@ func (s *scenario) loadODCS(v lang.Value) *graph.Schema {
 	sc.Name, sc.Contract, sc.Pos = v.Text, true, plan.Pos{File: s.directories.shown(file)}
 	var unenforced []error
 	sc.Fields, unenforced, err = odcs.Read(data, name)
-	if err == nil && s.Language.KeepsDeclaredTypes {
+	if err == nil {
 		err = odcs.ApplyPrecisions(sc.Fields, data, name)
 	}
 	if err == nil {
 		for i := range sc.Fields {
 			for _, r := range sc.Fields[i].Rules {
 				if r.Name == member.RuleName {
-					s.NeedsV4 = true
-				} else if _, ruleErr := rule.Parse(&sc.Fields[i], r); ruleErr != nil && err == nil {
+					continue
+				}
+				if _, ruleErr := rule.Parse(&sc.Fields[i], r); ruleErr != nil && err == nil {
 					err = errs.E(errs.Invalid, "read contract", "rule %s of %s: %w", r.Name, sc.Fields[i].Name, ruleErr)
 				}
 			}
@@ -79,7 +80,7 @@ func (s *scenario) addMemberRules(b *graph.Block, v lang.Value) {
 	if err == nil {
 		schema.Fields, err = odcs.ReadStrict(data, name)
 	}
-	if err == nil && s.Language.KeepsDeclaredTypes {
+	if err == nil {
 		err = odcs.ApplyPrecisions(schema.Fields, data, name)
 	}
 	if err != nil {

@@ -82,7 +82,7 @@ func (s *scenario) parseSpreadKey(b *graph.Block) {
 		case len(a.Value.Elems()) == 0:
 			s.badValue(a.Value, "key= requires at least one column").WithHint("write key=[id], or omit key=")
 		default:
-			b.Step.SpreadBy, s.NeedsV3 = s.parseColumnList(b, b.InSchema, a.Value), true
+			b.Step.SpreadBy = s.parseColumnList(b, b.InSchema, a.Value)
 		}
 	}
 }

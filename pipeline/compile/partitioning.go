@@ -17,8 +17,6 @@ import (
 
 // parsePartitioned parses @partitioned, and declares the parameters that it implies.
 func (s *scenario) parsePartitioned(a *lang.Annotation) {
-	s.NeedsV5 = true
-	s.noteVersionCause(a.Pos, "@partitioned")
 	if s.partitioned != nil {
 		s.Diags.Add(lang.CodeArgs, a.Pos, a.Width(), "pipeline has more than one @partitioned annotation").WithHint("remove one of them")
 		return

@@ -56,7 +56,7 @@ func (s *scenario) portStream(owner *graph.Block, port string, reader *graph.Blo
 	}
 	// Clone the list, because the caller is still iterating over the original.
 	s.Blocks = slices.Insert(slices.Clone(s.Blocks), slices.Index(s.Blocks, reader), b)
-	s.ByName[name], s.NeedsV3 = b, true
+	s.ByName[name] = b
 	return b.Output
 }
 

@@ -94,7 +94,6 @@ func (s *scenario) compileQualityRule(b *graph.Block, a *lang.Annotation) {
 		m.compile(s, r)
 	}
 	s.nameRule(r)
-	s.noteVersionCause(a.Pos, "rule "+r.Name)
 	b.Quality = append(b.Quality, r.Quality)
 }
 

@@ -26,7 +26,6 @@ func (s *scenario) compileSQLRule(r *pendingRule) {
 		r.recordKey(query.Key, query.Value.Text)
 		s.compileRuleQuery(r, query.Value)
 	}
-	s.NeedsV5 = true
 }
 
 // newRuleBlock returns a block for a rule. It comes after the user's blocks, so that it can read any stream.

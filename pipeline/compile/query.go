@@ -21,9 +21,8 @@ import (
 
 // Query is a pipeline that consists of one SQL query and one sink. Any rejected row fails its run.
 type Query struct {
-	File, Text string       // File names the text in messages
-	Language   lang.Version // the zero value states no version
-	Dialect    string       // the value of @dialect, or ""
+	File, Text string // File names the text in messages
+	Dialect    string // the value of @dialect, or ""
 	// Partitioned holds the keys of @partitioned, or none.
 	Partitioned map[string]string
 	// Table returns the URI of a table that the query names, or "" if there is none.
@@ -48,8 +47,7 @@ type Query struct {
 	// Run, if set, runs a query with one column of text, and returns up to limit values. It finds the columns of a PIVOT.
 	Run func(ctx context.Context, q *Query, limit int) ([]string, error)
 
-	pivots    *pivotValues // shared with the queries that are passed to Run
-	readsView bool         // is set by a compilation in a language that has no views and external tables
+	pivots *pivotValues // shared with the queries that are passed to Run
 	// isDefinition is true if the columns must also fit the rows that the sources get later.
 	isDefinition bool
 }
@@ -98,16 +96,12 @@ func (q *Query) Compile(ctx context.Context, dir string) (*Result, error) {
 	if q.pivots.err != nil {
 		return nil, q.pivots.err
 	}
-	if q.readsView && !q.Language.IsStated() { // No query of an earlier release has read one.
-		q.Language = lang.NewestVersion()
-		return q.Compile(ctx, dir)
-	}
 	return r, err
 }
 
 // settings returns the annotations that decide what the query means.
 func (q *Query) settings() []byte {
-	src := []byte(q.Language.Annotation() + "@nulls(sql)\n")
+	var src []byte
 	if q.Dialect != "" {
 		src = fmt.Appendf(src, "@dialect(%s)\n", q.Dialect)
 	}
@@ -174,10 +168,6 @@ func (q *Query) Columns(ctx context.Context, dir, table string) []plan.Field {
 // herd may be empty.
 func (q *Query) Pipeline(compiled *plan.Plan, tables []string, herd string) ([]byte, error) {
 	const op = "write pipeline"
-	if len(compiled.Definitions) > 0 && !q.Language.IsStated() { // as in Compile
-		q = new(*q)
-		q.Language = lang.NewestVersion()
-	}
 	src := q.settings()
 	if herd != "" {
 		src = fmt.Appendf(src, "@herd(%s)\n", lang.Quote(herd))

@@ -15,7 +15,6 @@ import (
 // addRecursion compiles the start or the end of a recursive query; see package recursive.
 func (x *expansion) addRecursion(b *graph.Block, r *sql.Recursion) {
 	s := x.s
-	s.NeedsV5 = true
 	in, start := s.ByName[r.From].Output, s.ByName[r.Start]
 	if b == start {
 		s.connectBoundary(b, recursive.Step(&recursive.Start, r.Start), in, workingFields(in.Schema))

@@ -39,7 +39,6 @@ func (s *scenario) retryPolicy(m *lang.Annotation, times lang.Value) *plan.Retry
 			WithHint("write the number of retries, such as @retry(3)")
 		n = 0
 	}
-	s.NeedsV3 = true
 	return &plan.Retry{Times: n, Backoff: s.retryDuration(m, "backoff", time.Second), Budget: s.retryDuration(m, "budget", 5*time.Minute)}
 }
 

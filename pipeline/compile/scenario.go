@@ -53,11 +53,9 @@ type scenario struct {
 	usesSQLNulls bool   // SQL null semantics change the result of some expression
 
 	postgresDialect bool // SQL has PostgreSQL's meaning where DuckDB's differs
-	firstV5         versionCause
 
-	name            string
-	nameAt          *lang.Value // the value of @name, or nil
-	changedDefaults []sourceNote
+	name   string
+	nameAt *lang.Value // the value of @name, or nil
 
 	herd, owner, module       string
 	schedule                  *plan.Schedule
@@ -83,7 +81,7 @@ type scenario struct {
 func newScenario(ctx context.Context, r *Result, sc *lang.Scenario, loader *gotypes.Loader) *scenario {
 	g := graph.New(r.Diags)
 	g.HasGoSteps = hasGoSteps(r.File)
-	return &scenario{Graph: g, ctx: ctx, dir: r.Dir, file: r.File, ast: sc, loader: loader, linter: lint.New(g), proposedWidenings: graph.Widenings{}, stepFiles: map[string][]byte{}}
+	return &scenario{Graph: g, ctx: ctx, nulls: plan.NullsSQL, dir: r.Dir, file: r.File, ast: sc, loader: loader, linter: lint.New(g), proposedWidenings: graph.Widenings{}, stepFiles: map[string][]byte{}}
 }
 
 func (s *scenario) notImplemented(pos plan.Pos, width int, format string, args ...any) {
@@ -94,7 +92,7 @@ func (s *scenario) notImplemented(pos plan.Pos, width int, format string, args .
 // resolve runs all analysis passes. After an error, each pass continues as far as the results of the earlier passes
 // allow.
 func (s *scenario) resolve() {
-	s.parseLanguage()
+	s.checkLanguage()
 	s.parseDialect()
 	s.parseName()
 	s.parseSectionAnnotations()
@@ -108,7 +106,6 @@ func (s *scenario) resolve() {
 	columns, limitColumns := 0, s.forCluster && !s.isLocal()
 	for _, b := range s.Blocks {
 		current = s.connectBlock(b, current, &sources)
-		s.noteVersionCause(b.Pos, string(b.Kind)+" "+b.Name)
 		if !limitColumns || b.Kind != plan.KindStep || b.OutSchema == nil {
 			continue
 		}
@@ -120,7 +117,6 @@ func (s *scenario) resolve() {
 	}
 	s.linter.CheckTextOrdering()
 	s.linter.CheckAmbiguousColumns(s.ambiguous)
-	s.warnOfChangedDefaults()
 	s.checkFileConflicts()
 	s.checkManagedTables()
 	s.checkPartitioning()
@@ -129,7 +125,7 @@ func (s *scenario) resolve() {
 	s.linter.CheckCollations()
 	s.linter.CheckIncrementalReads()
 	s.checkStreaming()
-	cdc.Check(s.Graph, s.loader, s.proposedWidenings, s.firstPrecision)
+	cdc.Check(s.Graph, s.loader, s.proposedWidenings)
 	cdc.PlanFeeds(s.Graph)
 	for _, check := range s.sinkChecks {
 		check()
@@ -164,7 +160,7 @@ func (s *scenario) parseSectionAnnotations() {
 		case "nulls":
 			if s.nulls = arg.Value.Text; s.nulls != plan.NullsSQL && s.nulls != "reject" {
 				s.Diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "@nulls must be sql or reject, not %q", s.nulls).
-					WithHint("write @nulls(sql) for SQL null semantics")
+					WithHint("remove it for SQL's rules, or write @nulls(reject)")
 			}
 		case "owner":
 			s.owner = arg.Value.Text

@@ -62,8 +62,6 @@ func (s *scenario) parseTriggerTables(a *lang.Annotation) (names []string) {
 	if on == nil {
 		return nil
 	}
-	s.NeedsV5 = true
-	s.noteVersionCause(on.KeyPos, "on= of @schedule")
 	if len(on.Value.Elems()) == 0 {
 		s.badValue(on.Value, "on= requires at least one table").WithHint("write on=[orders], or remove it")
 	}

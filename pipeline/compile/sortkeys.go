@@ -26,7 +26,6 @@ func (s *scenario) addSortKeys(b *graph.Block) {
 	}
 	b.RightKeys = step.RightKeys
 	b.RestoredKeys = step.Restored
-	b.ShowsHelperName = step.ShowsHelperName
 	for _, key := range step.Keys {
 		b.SortKeys = append(b.SortKeys, key.Key)
 	}
@@ -48,7 +47,7 @@ func (s *scenario) rightColumns(join *graph.Block) *graph.Stream {
 
 // writtenBlock is like UserBlock, but also skips the steps that add or remove sort keys.
 func writtenBlock(b *graph.Block) *graph.Block {
-	for b.Query != nil && b.Query.SortKeys != nil && !b.Query.ShowsHelperName {
+	for b.Query != nil && b.Query.SortKeys != nil {
 		b = b.Inputs[0].Block
 	}
 	return b.UserBlock()

@@ -292,7 +292,7 @@ func (x *expansion) Params() []plan.Param { return x.s.Params.List }
 func (x *expansion) DeclareStart(at int) bool {
 	params := &x.s.Params
 	if params.Find(plan.RunStarted) == nil {
-		params.List, x.s.NeedsV4 = append(params.List, plan.Param{Name: plan.RunStarted, Type: "time", Pos: x.pos(at)}), true
+		params.List = append(params.List, plan.Param{Name: plan.RunStarted, Type: "time", Pos: x.pos(at)})
 	}
 	return x.s.Stream == nil && params.Find(plan.RunStarted).Type == "time"
 }
@@ -321,10 +321,8 @@ func (x *expansion) WindowZone() string {
 
 // Settings implements sql.Session.
 func (x *expansion) Settings() logical.Settings {
-	const released = 4
 	s := x.s
-	exact := s.Language.KeepsDeclaredTypes
-	return logical.Settings{ExactTypes: exact, Frozen: !exact && (s.Stream != nil || s.MaxPlanVersion == released), Postgres: s.postgresDialect, Streaming: s.Stream != nil, TimesAsKeys: s.timesAsKeys}
+	return logical.Settings{Postgres: s.postgresDialect, Streaming: s.Stream != nil, TimesAsKeys: s.timesAsKeys}
 }
 
 // joinsEqualTimes reports whether a query joins two streams on the equality of their event times.

@@ -137,12 +137,7 @@ func (x *expansion) table(name string, st *graph.Stream) (*logical.Table, error)
 	if x.tables[name] == nil {
 		x.blocks[name] = st.Block
 		x.tables[name] = &logical.Table{Stream: name, Fields: st.Schema.Fields, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
-		x.tables[name].SampledShape = func(field string) string { return x.s.shapeForQuery(st.Block, field) }
-		x.tables[name].IsComputed = func(field string) bool {
-			source, _ := st.Block.SourceOfColumn(field)
-			return source == nil
-		}
-		x.tables[name].SubscriptWarning = func(field string, isList bool) string { return x.s.subscriptWarning(st.Block, field, isList) }
+		x.tables[name].SampledShape = st.Block.SampledShape
 		x.tables[name].MayHaveInferredJSON = st.Block.MayHaveInferredJSON
 		x.tables[name].Changes = st.IsChangelog() || cdc.CanBeTable(st.Block)
 		if st.Block.IsStreaming() {
@@ -163,7 +158,7 @@ func (x *expansion) warnOfTextOrder() {
 			if b.IsUnsampledDatabaseText(field) {
 				return sql.Unordered
 			}
-			return x.s.shapeForQuery(b, field)
+			return b.SampledShape(field)
 		}
 	}
 	if !hasText {

@@ -11,20 +11,14 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// planStaging makes a batch sink staged, if its connector, the language version and the cluster allow that.
+// planStaging makes a batch sink staged, if its connector allows that.
 func (s *scenario) planStaging(b *graph.Block, facts *connector.Facts) {
-	if facts.Staging == nil || facts.Refuses || s.Stream != nil || s.PlanLimit == MinPlanLimit {
+	if facts.Staging == nil || facts.Refuses || s.Stream != nil {
 		return
 	}
-	staging := &plan.Staging{
+	b.Connector.Staging = &plan.Staging{
 		MaxChunks: facts.Staging.MaxChunks, MinChunkBytes: facts.Staging.MinChunkBytes,
 		PrefersPublish: facts.Staging.PrefersPublish, IgnoresOrder: facts.Staging.IgnoresOrder,
-	}
-	switch {
-	case s.Language.StagesOutputs:
-		b.Connector.Staging = staging
-	case !strings.Contains(b.URI, plan.FileNumber): // The connector would take the column # for a file number.
-		staging.KeepsCopy, b.StagingWithCopy = true, staging
 	}
 }
 

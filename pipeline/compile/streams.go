@@ -63,7 +63,7 @@ func (s *scenario) connectBlock(b *graph.Block, current *graph.Stream, sources *
 		}
 	case plan.KindDiscard:
 		b.Inputs = s.resolveInputs(b, current, *sources)
-		b.InSchema, s.NeedsV3 = s.inputSchema(b), true
+		b.InSchema = s.inputSchema(b)
 		s.parseWhen(b)
 		for _, st := range b.Inputs {
 			st.Readers = append(st.Readers, b)
@@ -351,7 +351,6 @@ func (s *scenario) parseJoinKey(b *graph.Block, v lang.Value, upstream *graph.Sc
 	rf := s.joinField(b, v, offset, rightName, graph.SchemaOf(right), right)
 	found := lf != nil && rf != nil
 	valid = found && compatible(lf.Type, rf.Type)
-	s.NeedsV3 = s.NeedsV3 || valid && lf.Type != rf.Type
 	if found && !valid {
 		s.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "mismatched join key types: %q is %s, but %q is %s", leftName, rule.Article(lf.Type), rightName, rule.Article(rf.Type)).
 			WithHint("types are not converted implicitly; use the same type in both contracts, or convert one with a cast step")

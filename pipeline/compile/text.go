@@ -8,7 +8,7 @@ const maxKeptText = 128 << 10
 // keepText copies the .dsl file into the plan of a pipeline that has a page in the web UI.
 func (s *scenario) keepText(p *plan.Plan, src []byte) {
 	hasPage := p.Schedule != nil || p.Partitioned != nil || s.member != nil
-	if hasPage && p.Version >= 5 && len(src) <= maxKeptText {
+	if hasPage && len(src) <= maxKeptText {
 		p.Text = string(src)
 	}
 }

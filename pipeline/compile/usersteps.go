@@ -79,7 +79,6 @@ func (s *scenario) resolveGoStep(b *graph.Block, upstream *graph.Schema) {
 	if b.Binding.CanFail {
 		b.Failures = append(b.Failures, graph.Failure{Port: "rejected", Kinds: []string{"step"}})
 	}
-	s.NeedsV3 = s.NeedsV3 || b.Binding.NeedsV3
 	if b.Binding.IsByteStream && upstream != nil {
 		b.InSchema, b.OutSchema, b.Step.Fields = upstream, upstream, gotypes.JSONKeys(upstream)
 	} else if upstream != nil {
@@ -126,7 +125,7 @@ func (s *scenario) parseKeyedStep(b *graph.Block) {
 func (s *scenario) resolveExternalStep(b *graph.Block) {
 	maps.Copy(s.stepFiles, external.Parse(s.Graph, b, s.dir))
 	s.locateScript(b.Step.External)
-	b.Step.External.LogicalTypes = s.Language.KeepsDeclaredTypes
+	b.Step.External.LogicalTypes = true
 	b.Failures = append(b.Failures, graph.Failure{Port: "rejected", Kinds: []string{"step", "contract"}})
 	for _, m := range b.AST.Mod("contract") {
 		s.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "step %s takes its contract from output=", b.Name).WithHint("remove @contract")

@@ -30,16 +30,10 @@ func (s *scenario) definitionAt(uri string) (name string, _ *table.Definition, _
 	if err := d.Check(); err != nil {
 		return "", nil, &sql.Error{Message: "the definition of " + name + " is invalid: " + err.Error(), Hint: "replace it with `runink table put`"}
 	}
-	if !s.Language.KeepsDeclaredTypes { // It would have other values.
-		if s.query != nil {
-			s.query.readsView = true
-		}
-		return "", nil, &sql.Error{Message: "reading " + d.Kind() + " " + name + " requires language 0.5", Hint: `write @language("0.5"), or --language 0.5`}
-	}
 	if s.definitions == nil {
 		s.definitions = map[string]string{}
 	}
-	s.definitions[name], s.NeedsV5 = d.Digest(), true
+	s.definitions[name] = d.Digest()
 	return name, d, nil
 }
 

@@ -68,9 +68,7 @@ func (s *scenario) parseWindow(b *graph.Block) {
 	}
 	a := all[0]
 	w := &graph.Window{AST: a, Idle: s.parseDuration(a.Arg("idle"), time.Second, 0), Ahead: s.parseDuration(a.Arg("ahead"), 0, defaultAhead)}
-	if w.Jump = s.parseDuration(a.Arg("jump"), time.Millisecond, 0); w.Jump > 0 && s.Stream != nil {
-		s.NeedsV4 = true
-	}
+	w.Jump = s.parseDuration(a.Arg("jump"), time.Millisecond, 0)
 	b.Window, w.Lateness = w, s.parseDuration(a.Arg("lateness"), 0, 0)
 	invalid := func(format string, args ...any) *lang.Diagnostic {
 		return s.Diags.Add(lang.CodeValue, a.Pos, a.Width(), format, args...)
@@ -137,7 +135,6 @@ func (s *scenario) checkTimedStep(b *graph.Block) {
 	if w != nil && w.Early && !props.Aggregates {
 		s.badValue(w.AST.Arg("early").Value, "only aggregate has early results").WithHint("remove early=")
 	}
-	s.NeedsV3 = true
 	if w != nil {
 		s.parseTimeColumns(b, t)
 	} else if t.Within != nil {

@@ -74,8 +74,7 @@ func (s *scenario) parseWriteOptions(b *graph.Block, v lang.Value, file string, 
 	}
 }
 
-// setSinkTypes tells a sink what it needs to keep the types of its columns. It sets no needless option, because options
-// raise the plan's version.
+// setSinkTypes tells a sink what it needs to keep the types of its columns.
 func (s *scenario) setSinkTypes(b *graph.Block) {
 	format := formats.Find(b.Format)
 	if format == nil {
@@ -83,16 +82,15 @@ func (s *scenario) setSinkTypes(b *graph.Block) {
 	}
 	options := b.FileOptions()
 	writesFiles := b.Connector == nil || b.WritesFiles
-	keepsTypes := s.Language.KeepsDeclaredTypes || b.ManagedTable() != ""
 	for _, f := range b.InSchema.Fields {
 		if format.Columns == nil {
-			options.FullIntervals = options.FullIntervals || writesFiles && keepsTypes && f.HasIntervals()
+			options.FullIntervals = options.FullIntervals || writesFiles && f.HasIntervals()
 			continue
 		}
 		logical := f.WithoutLayout()
 		differs := logical.Shape().String() != f.Shape().String() || columns.IsHeldAsText(&f) && b.Format != "parquet"
-		options.LogicalTypes = options.LogicalTypes || writesFiles && keepsTypes && differs
-		if shape, ok := plan.ParseShape(shapeToRecord(b, f)); ok && (writesFiles || shape.Type == "string" || b.SampledShapes[f.Name] != "" && keepsTypes) {
+		options.LogicalTypes = options.LogicalTypes || writesFiles && differs
+		if shape, ok := plan.ParseShape(shapeToRecord(b, f)); ok && (writesFiles || shape.Type == "string" || b.SampledShapes[f.Name] != "") {
 			if options.Types == nil {
 				options.Types = map[string]string{}
 			}
@@ -112,9 +110,6 @@ func shapeToRecord(sink *graph.Block, f plan.Field) string {
 	shape := cmp.Or(sink.SampledShapes[f.Name], sink.InputShape(f.Name))
 	if !strings.HasPrefix(shape, sql.NativePrefix) || len(sink.Inputs) > 1 {
 		return shape
-	}
-	if source, name := sink.Inputs[0].Block.SourceOfColumn(f.Name); source != nil {
-		return source.DeclaredShapes[name]
 	}
 	return ""
 }
@@ -224,7 +219,7 @@ func (s *scenario) checkURIColumns(b *graph.Block) {
 		at := max(strings.Index(v.Text, "{"+name+"}"), 0)
 		if i < 0 && "{"+name+"}" == plan.FileNumber {
 			s.Diags.Add(lang.CodeURI, v.At(at), len(name)+2, "sink %q cannot write numbered files", b.Name).
-				WithHint("%s needs a batch pipeline with @language(\"0.5\"), an s3:// sink and a cluster of release 0.5", plan.FileNumber)
+				WithHint("%s needs a batch pipeline and an s3:// sink", plan.FileNumber)
 			continue
 		}
 		if i < 0 {

@@ -117,7 +117,7 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 	}
 	s.Types, s.NativeTypes = types, map[string]string{}
 	for _, t := range types {
-		if t.Type == "" && t.Native == "" && t.Declared != "" { // Language version 0.4 infers even its nullability.
+		if t.Type == "" && t.Native == "" && t.Declared != "" { // The compiler applies its declaration.
 			continue
 		}
 		s.NativeTypes[t.Name] = t.Native
@@ -157,23 +157,6 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 		return s, errors.Join(err, s.Remove())
 	}
 	return s, nil
-}
-
-// FetchTypes returns Sample.Types without fetching any rows.
-func FetchTypes(ctx context.Context, e connector.Endpoint) (_ []connector.Column, err error) {
-	program, err := Find(plan.Scheme(e.URI))
-	if err != nil {
-		return nil, err
-	}
-	c, err := New(program, e, Options{Log: io.Discard})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, c.Close()) }()
-	if _, err := c.Splits(ctx); err != nil {
-		return nil, err
-	}
-	return c.Types(ctx)
 }
 
 // skipsMiddle reports whether the sample of a split omits the middle of the file.

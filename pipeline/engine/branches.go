@@ -55,7 +55,7 @@ func (s *segment) mergedBranches() (branches []*edge) {
 func (g *graph) whyInterleaved() string {
 	for i := range g.stages {
 		if branches := g.segmentOf(&g.stages[i]).mergedBranches(); branches != nil {
-			return fmt.Sprintf("%s %s interleaves two branches of the same stream, as language 0.4 does", branches[0].to.Kind, branches[0].to.Name)
+			return fmt.Sprintf("%s %s interleaves two branches of the same stream", branches[0].to.Kind, branches[0].to.Name)
 		}
 	}
 	return ""

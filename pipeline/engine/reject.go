@@ -207,9 +207,6 @@ func (r *Run) rejectError(by *block, source string, rej *sdk.Reject, showDetails
 	if r.job.Plan.Stream != nil { // For rows that go to a table replica, adding a @dlq is not enough to divert them.
 		remedy = "change the pipeline to accept the row; to continue without it, give this block on_error=dlq and a @dlq, or on_error=skip"
 	}
-	if by.Step != nil && by.Step.SQL && errors.Is(rej.Err, ops.ErrOverflow) { // A plan does not record its language.
-		remedy = `a large UBIGINT or HUGEINT needs @language("0.5"); otherwise ` + remedy
-	}
 	err := errs.E(errs.Invalid, "reject row", "%s", reason)
 	if rej.Err != nil && showDetails {
 		err = errs.E(errs.Invalid, "reject row", "%s: %w", reason, rej.Err)

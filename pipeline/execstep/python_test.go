@@ -209,7 +209,7 @@ func TestStepTakesWholeGroups(t *testing.T) {
 	f.writeNumbers(50_000)
 	f.writeStep("return [len(g) * 10 + g[-1]['half'] % 10 for g in rows['n'].to_pylist()]")
 	const groups = "@step(\"sql\")\n\"\"\"\nSELECT n % 2 AS k, list({half: n // 2} ORDER BY n) AS n FROM \"in\" GROUP BY k ORDER BY k\n\"\"\"\n\n"
-	f.expect("@language(\"0.5\")\nScenario: Groups\n\n"+pipelineOf(groups+pythonStep("")+"\n\n"+`@step("select", fields=[k, x])`), "k,x\n0,250009\n1,250009\n")
+	f.expect("Scenario: Groups\n\n"+pipelineOf(groups+pythonStep("")+"\n\n"+`@step("select", fields=[k, x])`), "k,x\n0,250009\n1,250009\n")
 }
 
 func TestBinaryColumns(t *testing.T) {

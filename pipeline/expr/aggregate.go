@@ -13,9 +13,9 @@ import (
 )
 
 var (
-	version3Aggregates = []string{"count", "sum", "mean", "min", "max", "first", "last", "count_distinct", "median", "percentile", "stddev", "corr", "list"}
+	basicAggregates = []string{"count", "sum", "mean", "min", "max", "first", "last", "count_distinct", "median", "percentile", "stddev", "corr", "list"}
 	// Aggregates lists the functions of the aggregate step.
-	Aggregates = slices.Concat(version3Aggregates, []string{
+	Aggregates = slices.Concat(basicAggregates, []string{
 		"count_if", "min_by", "max_by", "percentile_disc", "mode", "string_agg", "stddev_pop", "variance", "variance_pop", "covariance", "covariance_pop", "grouping",
 	})
 	// OrderedAggregates lists the functions whose results can depend on the order of the rows.
@@ -46,7 +46,7 @@ type Aggregate struct {
 	Separator  string  // of string_agg
 	Distinct   bool    // each value counts once
 	KeepsNulls bool    // null counts as a value
-	Version4   bool    // engines older than plan version 4 cannot run the call
+	Extended   bool    // it has options, or is not a basic call such as sum(x)
 
 	// DerivedNull is true if the argument can be null as the result of an operator, as in a + b where a is nullable.
 	// It is false if the argument is simply a nullable column, or a call to a function that can return null.
@@ -78,7 +78,7 @@ func ParseAggregate(src string, fields []plan.Field, params []plan.Param) (Aggre
 
 // NewAggregate type-checks a call of one of Aggregates. An error is a *CallError, unless it comes from parse.
 func NewAggregate(c CallSyntax, parse ParseFunc) (Aggregate, error) {
-	a := Aggregate{Func: c.Name, Version4: len(c.Options) > 0 || !slices.Contains(version3Aggregates, c.Name)}
+	a := Aggregate{Func: c.Name, Extended: len(c.Options) > 0 || !slices.Contains(basicAggregates, c.Name)}
 	args, err := a.takeConstants(c, parse)
 	if err != nil {
 		return a, err
@@ -243,7 +243,7 @@ func (a *Aggregate) setValues(values []*Node, where *Node) {
 	if a.Arg = PropagateNulls(onlyWhere(where, n)); a.Float() {
 		a.Arg = toFloat(a.Arg)
 	}
-	a.DerivedNull = a.Arg.Nullable && !plain && !a.Version4
+	a.DerivedNull = a.Arg.Nullable && !plain && !a.Extended
 	if a.IsExtremeBy() {
 		a.By = []Order{{Written: values[1]}}
 	} else if len(values) > 1 || a.Func == "grouping" {
@@ -257,7 +257,7 @@ func (a *Aggregate) setValues(values []*Node, where *Node) {
 	if len(a.By)+len(a.Tuple) > 0 || a.KeepsNulls && PropagateNulls(n).Nullable {
 		a.setRows(where)
 	}
-	a.Version4 = a.Version4 || a.Rows != nil || n.Kind == Bool && (a.Func == "min" || a.Func == "max")
+	a.Extended = a.Extended || a.Rows != nil || n.Kind == Bool && (a.Func == "min" || a.Func == "max")
 }
 
 func (a *Aggregate) setRows(where *Node) {
@@ -299,7 +299,7 @@ func (a Aggregate) NeverNull() bool { return a.IsCount() || a.Func == "list" && 
 
 // ResultField returns the result column, without a name, for groups that have at least one row. in holds the input columns,
 // and widened returns the type of a sum or a product.
-func (a Aggregate) ResultField(in []plan.Field, widened func(string) string) plan.Field {
+func (a Aggregate) ResultField(in []plan.Field) plan.Field {
 	if a.IsCount() {
 		return plan.Field{Type: "int64"}
 	}
@@ -317,13 +317,13 @@ func (a Aggregate) ResultField(in []plan.Field, widened func(string) string) pla
 	case a.Func == "sum" && n.Op == OpField && in[plan.FieldIndex(in, n.Name)].Stored == plan.Elapsed:
 		f.Stored = plan.Elapsed
 	case a.Func == "sum" || n.HasDecimalProduct():
-		f.Type = widened(f.Type)
+		f.Type = plan.Widened(f.Type)
 	case n.Op == OpField:
 		column := &in[plan.FieldIndex(in, n.Name)]
 		f.Type, f.Layout, f.Stored = n.Type, column.Layout, column.Stored
 	case n.declared != types.Null:
 		f.Stored = n.Field.Stored
-	case a.Version4:
+	case a.Extended:
 		f.Layout = n.Layout()
 	}
 	return f

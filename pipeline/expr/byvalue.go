@@ -19,7 +19,7 @@ import (
 	"github.com/runink/runink/pipeline/expr/stored"
 )
 
-// The compiler puts these calls around the expressions of built-in steps. They need plan version 5.
+// The compiler puts these calls around the expressions of built-in steps.
 const (
 	// ByValue names sql_by_value(a < b, a, "INTERVAL", b, "INTERVAL"). The comparisons in its first argument, and its
 	// calls of string, use the types of the listed columns instead of the kinds that hold them.

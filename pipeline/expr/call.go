@@ -33,7 +33,6 @@ func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
 	case Typed:
 		return p.typed(syntax)
 	case TypedTree:
-		p.version4 = true
 		return p.typedTree(syntax)
 	}
 	isSQL := strings.HasPrefix(name, sqlfn.Prefix)
@@ -43,7 +42,7 @@ func (p *builder) call(name string, syntax []ast.Node) (*Node, error) {
 	args := make([]*Node, len(syntax))
 	for i, a := range syntax {
 		if _, isNil := a.(*ast.NilNode); isNil && len(syntax) == 1 && nullKinds[name] != 0 {
-			return &Node{Op: OpNull, Kind: nullKinds[name], Nullable: true, version4: true}, nil
+			return &Node{Op: OpNull, Kind: nullKinds[name], Nullable: true}, nil
 		}
 		x, err := p.node(a)
 		if err != nil {
@@ -90,7 +89,7 @@ func (p *builder) callOf(name string, args []*Node, syntax []ast.Node) (*Node, e
 		if err != nil {
 			return nil, err
 		}
-		args[0], p.version4 = value, true
+		args[0] = value
 	}
 	if n, err := decimalCall(name, args); n != nil || err != nil {
 		return n, err
@@ -117,9 +116,6 @@ func (p *builder) callOf(name string, args []*Node, syntax []ast.Node) (*Node, e
 	if name == "float" && len(args) == 1 && args[0].Op == OpFloat {
 		args[0].Rounding = Requested
 		return args[0], nil // return the OpFloat node instead of a call, because OpFloat passes a null through and an aggregate can then skip the row
-	}
-	if name == "duration" && strings.Contains(args[0].Text, "d") {
-		p.version4 = true
 	}
 	return foldConstantCall(n)
 }

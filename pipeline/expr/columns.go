@@ -86,8 +86,7 @@ func isColumn(name string, fields []plan.Field) bool {
 	return slices.ContainsFunc(fields, func(f plan.Field) bool { return f.Name == name })
 }
 
-// stringContext matches the operators after which backquotes may enclose a string literal. This is kept for
-// compatibility with release 0.1, which treated all backquoted text as strings.
+// stringContext matches the operators after which backquotes may enclose a string literal. Stored plans have such literals.
 var stringContext = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(==|!=|[<>,[]|\b(matches|contains|startsWith|endsWith))\s*$`)
 })

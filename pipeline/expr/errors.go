@@ -63,7 +63,7 @@ func (n *Node) FailsOnValues() (fails bool) {
 
 // ReturnsNull reports whether null is an intended result of n, because n contains a literal nil or a function that
 // returns null, such as tryInt. If the only source of a null is a nullable column, ReturnsNull returns false, and a
-// null result is a row error. That rule is kept for compatibility with release 0.1.
+// null result is a row error. That rule applies under @nulls(reject).
 func (n *Node) ReturnsNull() bool {
 	hasNullSource := false
 	n.walk(func(m *Node) {

@@ -135,7 +135,6 @@ type Node struct {
 	declared  types.Type // see Typed
 	standsFor *Node      // the operand that a sort key replaces
 	byValue   bool       // see ComparesByValue
-	version4  bool       // engines older than plan version 4 cannot parse the expression
 }
 
 // Parse parses and type-checks an expression over the fields of a schema and the parameters of a plan. Parameter
@@ -151,7 +150,6 @@ func Parse(src string, fields []plan.Field, params []plan.Param) (*Node, error) 
 		return nil, fmt.Errorf("%q: %w", src, err)
 	}
 	n.byValue = p.usesTypes
-	n.version4 = n.version4 || p.version4 || keepBackslashes(src) != src
 	return n, nil
 }
 
@@ -180,7 +178,6 @@ type builder struct {
 	src       string
 	fields    []plan.Field
 	params    []plan.Param
-	version4  bool             // see Node.version4
 	arguments map[string]*Node // of the body that is being inlined
 	types     ColumnTypes      // nil outside ByValue
 	usesTypes bool             // see Node.ComparesByValue
@@ -275,30 +272,12 @@ func (p *builder) unary(a *ast.UnaryNode) (*Node, error) {
 	return nil, fmt.Errorf("%s is not defined for %s", a.Operator, KindName(x.Kind))
 }
 
-// NeedsVersion3 reports whether the expression requires an engine that reads plan version 3.
-func (n *Node) NeedsVersion3() (needs bool) {
-	n.walk(func(m *Node) {
-		needs = needs || m.Scale > plan.MaxDigits || plan.IsWide(m.Type) || m.Op == OpCall && slices.Contains([]string{"local", "utc", "addMonths", "monthsBetween", "daysBetween"}, m.Name) ||
-			(m.Op == OpElse || m.Op == OpIsNull) && !m.Args[0].Nullable
-	})
-	return needs
-}
-
-// NeedsVersion4 reports whether the expression requires an engine that reads plan version 4.
-func (n *Node) NeedsVersion4() (needs bool) {
-	n.walk(func(m *Node) {
-		needs = needs || m.version4 || m.Op == OpCall && slices.Contains([]string{"week", "weekYear", "fromUnix", "toUnix", "values", "div", "fail"}, m.Name)
-	})
-	return needs
-}
-
 // coerceLiteral converts the string literal n to a timestamp or a duration if it is compared with an operand of that
 // type, as SQL does.
 func (p *builder) coerceLiteral(n, operand *Node) (*Node, error) {
 	if n.Op != OpConst || n.Kind != String || operand.Kind != Time && operand.Kind != Duration {
 		return n, nil
 	}
-	p.version4 = true
 	if i := plan.FieldIndex(p.fields, operand.Name); i >= 0 && operand.Op == OpField {
 		if clock, ok := TimeOfDay(&p.fields[i], n.Text); ok {
 			n = &Node{Op: OpConst, Kind: String, Text: clock.String()}

@@ -37,7 +37,6 @@ const (
 
 const (
 	sqlToNested = sqlfn.Prefix + "to_nested"
-	sqlToDate   = sqlfn.Prefix + "to_date" // Release 0.4 lacks it.
 )
 
 // IsSQLCall reports whether n is a call of a function of package sqlfn, or of SQLTry. Such a call has no Form.
@@ -57,8 +56,7 @@ func (n *Node) HasNullElements() bool {
 }
 
 func (p *builder) sqlCall(name string, args []*Node) (*Node, error) {
-	switch p.version4 = true; {
-
+	switch {
 	case (name == SQLTry || name == SQLFinite) && len(args) == 1:
 		x := args[0]
 		return &Node{Op: OpCall, Name: name, Kind: x.Kind, Type: x.PlanType(), Scale: x.Scale, Nullable: true, Args: []*Node{PropagateNulls(x)}, isDate: x.Layout() != ""}, nil

@@ -2,7 +2,7 @@ package expr
 
 import "slices"
 
-// The arguments of aggregates, and all expressions under @nulls(sql), follow SQL's null semantics. An operator or
+// The arguments of aggregates, and all expressions without @nulls(reject), follow SQL's null semantics. An operator or
 // function returns null for a null argument, `and` and `or` use three-valued logic, and a null condition selects the
 // else branch. The engine itself always treats a null operand as an error, so this file rewrites such expressions to
 // test for nulls first.

@@ -24,12 +24,6 @@ func FieldOf(t types.Type) plan.Field {
 	return plan.Field{Type: name, Stored: s.StoredAs(name), NullElements: true}
 }
 
-// NeedsVersion5 reports whether the expression requires an engine that reads plan version 5.
-func (n *Node) NeedsVersion5() (needs bool) {
-	n.walk(func(m *Node) { needs = needs || m.Field != nil || m.Name == sqlToDate })
-	return needs
-}
-
 // KindFor returns the kind that holds a type.
 func KindFor(t types.Type) types.Kind {
 	switch {
@@ -74,7 +68,7 @@ func NodeFor(op Op, planType string) *Node {
 
 func (p *builder) inline(c *registry.Call, args []*Node) (*Node, error) {
 	inner := &builder{fields: p.fields, arguments: map[string]*Node{}}
-	body, err := parser.ParseWithConfig(c.CurrentBody().Fill(len(args), func(i int) string {
+	body, err := parser.ParseWithConfig(c.Body.Fill(len(args), func(i int) string {
 		name := "_" + strconv.Itoa(i)
 		inner.arguments[name] = args[i]
 		return name

@@ -14,7 +14,7 @@ import (
 	"github.com/runink/runink/pipeline/expr/sqlfn"
 )
 
-// TypedTree names the form in which plan version 5 stores an expression of SQL. abs(a + 1) is
+// TypedTree names the form in which a plan stores an expression of SQL. abs(a + 1) is
 //
 //	sql_tree("BIGINT", ["+", "BIGINT", "INTEGER", a, "BIGINT", 1], ["abs", "BIGINT", "BIGINT", [0]], [1])
 //

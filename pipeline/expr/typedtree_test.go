@@ -12,8 +12,8 @@ func FuzzTypedTree(f *testing.F) {
 	f.Add(`sql_tree("BIGINT", ["+", "BIGINT", "INTEGER", a, "BIGINT", 1], ["abs", "BIGINT", "BIGINT", [0]], [1])`)
 	f.Add(`sql_tree("DATE[]", ["$cast", "DATE[]", "VARCHAR", s], [0])`)
 	f.Fuzz(func(t *testing.T, text string) {
-		if n, err := expr.Parse(text, treeFields, nil); err == nil && n.Field != nil && !n.NeedsVersion5() {
-			t.Errorf("%s would enter a plan of version 4", text)
+		if n, err := expr.Parse(text, treeFields, nil); err == nil && n.Field != nil && n.Field.Type == "" {
+			t.Errorf("%s has no type", text)
 		}
 	})
 }

@@ -63,8 +63,6 @@ type Table struct {
 	ListsWithNulls []string
 	// Shapes holds what the file declares about a column beyond its entry in Fields, as the text of a plan.Shape.
 	Shapes map[string]string
-	// ReleasedTypes holds the types that release 0.4 read differently, by the text of the shape that they have in Fields.
-	ReleasedTypes map[string]plan.Field
 	// Categories holds the values of each text column that has an order of its own, from the lowest. An entry is nil if
 	// the values are unknown.
 	Categories map[string][]string

@@ -21,11 +21,9 @@ const (
 	OtherTopic       Topic = iota
 	ReadAsText             // explains why the column is text
 	OnlyInLaterFiles       // the column is ignored because only later files have it
-	// ChangedDefault means that release 0.3 read the file differently. The text names the option that gives that
-	// result. Column may be the path of an XML element, and is empty if all columns are affected.
-	ChangedDefault
-	// MovedValue means that release 0.4 gave an XML value another name. Column is its path.
-	MovedValue
+	// ChosenReading means that the file can also be read in another way, whose option the text names. Column may be the
+	// path of an XML element, and is empty if all columns are affected.
+	ChosenReading
 	// GuessedHeader means that the rows above the header are skipped, although they may be data.
 	GuessedHeader
 )

@@ -55,7 +55,7 @@ func (s *SpanTexts) AreFullIntervals() bool { return s.fullIntervals == s.values
 // IsSpanText reports whether b is the text that a sink writes for a duration or an interval.
 func IsSpanText(b []byte) bool { return isDurationText(string(b)) || isAnyIntervalText(b) }
 
-// shortInterval matches PostgreSQL's ISO 8601 style, which omits the parts that are zero. A sink of language 0.4 writes it unchanged.
+// shortInterval matches PostgreSQL's ISO 8601 style, which omits the parts that are zero. Older copies of a database have it.
 var shortInterval = sync.OnceValue(func() *regexp.Regexp {
 	const n = `-?[1-9][0-9]*`
 	return regexp.MustCompile(`^P(` + n + `Y)?(` + n + `M)?(` + n + `D)?(T(` + n + `H)?(` + n + `M)?(-?[0-9]+(\.[0-9]{1,6})?S)?)?$`)

@@ -32,15 +32,6 @@ type Alternative struct {
 	// Uneven is true if the numbers have fractions of different lengths or an exponent. Amounts that are written in
 	// a fixed format have neither.
 	Uneven bool
-	// Correction is set by Table.Tidy if the literal reading is a wrong result. It says what changes, and how to undo it.
-	Correction string
-	// OfSubscripts is true if the Correction is to be reported only where a query subscripts the column by a number.
-	OfSubscripts bool
-}
-
-// IsSectionNumber reports whether the alternative reads values such as 1.10 as text.
-func (a Alternative) IsSectionNumber() bool {
-	return a.Kind == Identifier && strings.Contains(a.Example, ".")
 }
 
 // AlternativeKind identifies the two interpretations.
@@ -63,10 +54,9 @@ const (
 	SimpleHeader                             // default: the detected header; alternative: the header with plan.TableOptions.SimpleHeader
 	SpanText                                 // default: text such as 9h0m0s or P0M9DT0S; alternative: durations or intervals
 
-	// Table.Tidy offers the remaining kinds. The language version decides which reading is the default.
-	Untidy     // literal: text; tidy: the type of the values apart from blanks and repeated headers
-	RowText    // literal: XML rows with only text have their own column; tidy: the text of all rows is in one column
-	MovedValue // literal: an XML value is renamed only where its name collides; tidy: in all rows
+	// Table.Tidy offers the remaining kinds. The tidy reading is their default.
+	Untidy  // literal: text; tidy: the type of the values apart from blanks and repeated headers
+	RowText // literal: XML rows with only text have their own column; tidy: the text of all rows is in one column
 )
 
 // maxFractions is the maximum number of distinct fractional numbers that are remembered per column.

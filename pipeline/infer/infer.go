@@ -72,7 +72,6 @@ type Table struct {
 
 	fileShapes     map[string]plan.Shape // see format.Table.Shapes
 	omittedShapes  map[string]plan.Shape
-	releasedTypes  map[string]plan.Field // see format.Table.ReleasedTypes
 	listsWithNulls []string
 	hasNullRows    bool // a CSV record has only separators
 	notations      map[string]*notation
@@ -187,7 +186,7 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 	t := &Table{Format: NameOf(def), base: cmp.Or(def.Base, def.Name), ReadOptions: opts, SampledAll: sampled.Complete}
 	t.note(plain.Notes...)
 	t.Notes = append(t.Notes, plain.LateNotes.All()...)
-	t.ReadOptions.NeedsVersion4, t.revisedHeader = plain.NeedsVersion4, plain.RevisedHeader
+	t.revisedHeader = plain.RevisedHeader
 	if plain.Shapes != nil {
 		t.ReadOptions.XML, t.shapes, t.rowText = plain.UsedShapes, plain.Shapes(), plain.RowText
 	}
@@ -229,7 +228,7 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 		t.warn(NoRowsWarning)
 	}
 	if t.revisedHeader && !opts.NoHeader && opts.HeaderHeight() == 0 {
-		t.noteChangedDefault("", "more than one row could be the header; set header_row= on @source to choose another")
+		t.noteChosenReading("", "more than one row could be the header; set header_row= on @source to choose another")
 	}
 	for _, name := range plain.RepeatedLabels { // Taken literally, a repeated header is a row.
 		column := cols.indexOf(name)
@@ -245,7 +244,7 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 			}
 			t.Retype(duration, "")
 			if opts.Types[name] == "" {
-				t.noteChangedDefault(name, fmt.Sprintf(`column %[1]q is read as a duration; set types=["%[1]s=string"] on @source to read it as text`, name))
+				t.noteChosenReading(name, fmt.Sprintf(`column %[1]q is read as a duration; set types=["%[1]s=string"] on @source to read it as text`, name))
 			}
 		}
 	}
@@ -344,7 +343,6 @@ func withSchema(inspected *format.Table, formatName string, opts plan.ReadOption
 	t.ReadOptions.Bytes, t.ReadOptions.Nested = union(opts.Bytes, inspected.ReadOptions.Bytes), inspected.ReadOptions.Nested
 	t.fileShapes = parseShapes(inspected)
 	t.omittedShapes = omittedShapes(inspected)
-	t.releasedTypes = inspected.ReleasedTypes
 	for _, name := range inspected.Untyped {
 		t.valueless[name] = true
 	}

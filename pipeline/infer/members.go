@@ -17,7 +17,7 @@ type part struct {
 	name, typ   string // typ is empty if all values were null
 	children    []*part
 	isLong      bool // some value is a number that a float would change
-	isHuge      bool // some value is an integer that only a float can hold, which language 0.4 keeps as JSON
+	isHuge      bool // some value is an integer that only a float can hold
 	isZoned     bool // some value has a zone, although the first has none
 	hasInfinity bool // some value is the text of an infinite time, which typ ignores
 }
@@ -26,7 +26,7 @@ const (
 	// An object with more keys is probably a map, and stays JSON, like anything that is nested more deeply.
 	maxMembers = 1000
 	maxLevels  = 20
-	// After maxNested values, only one in memberStride is examined at once. Those decide the types in language 0.4.
+	// After maxNested values, only one in memberStride is examined at once.
 	memberStride = 16
 
 	dateText, localText, clockText, intervalText = "date", "local time", "time of day", "interval"

@@ -37,9 +37,9 @@ func isAbout(topic format.Topic, column string) func(format.Note) bool {
 	return func(n format.Note) bool { return n.Topic == topic && n.Column == column }
 }
 
-// noteChangedDefault adds a note with the topic format.ChangedDefault.
-func (t *Table) noteChangedDefault(column, text string) {
-	t.Notes = append(t.Notes, format.Note{Text: text}.About(format.ChangedDefault, column))
+// noteChosenReading adds a note with the topic format.ChosenReading.
+func (t *Table) noteChosenReading(column, text string) {
+	t.Notes = append(t.Notes, format.Note{Text: text}.About(format.ChosenReading, column))
 }
 
 // FallbackColumns returns the columns that are text only because their values fit no type exactly, or fit several.

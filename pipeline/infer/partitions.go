@@ -44,7 +44,7 @@ func (t *Table) AddPartitions(paths []string, options plan.ReadOptions) {
 			t.warn("column %q has the text NULL in a directory name; if that means a missing value, add null=[NULL] to @source", f.Name)
 		}
 		if f.Type == "string" && slices.ContainsFunc(rows, func(row []*string) bool { return col < len(row) && row[col] != nil && *row[col] == "" }) {
-			t.noteChangedDefault(f.Name, fmt.Sprintf(`the directory %s= is read as an empty string; set null=[""] on @source to read it as null`, f.Name))
+			t.noteChosenReading(f.Name, fmt.Sprintf(`the directory %s= is read as an empty string; set null=[""] on @source to read it as null`, f.Name))
 		}
 		for _, word := range slices.Sorted(maps.Keys(inferred.markers[f.Name])) {
 			if f.Type != "string" && options.Types[f.Name] == "" && !strings.EqualFold(word, "null") {

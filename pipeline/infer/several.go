@@ -235,7 +235,7 @@ func (t *Table) mergeTypes(o *Table, name string) {
 	t.ReadOptions.InferredNullMarkers = union(t.ReadOptions.InferredNullMarkers, o.ReadOptions.InferredNullMarkers)
 	t.ReadOptions.Bytes, t.ReadOptions.Nested = union(t.ReadOptions.Bytes, o.ReadOptions.Bytes), t.ReadOptions.Nested || o.ReadOptions.Nested
 	t.ReadOptions.Unpack, t.listsWithNulls = t.ReadOptions.Unpack || o.ReadOptions.Unpack, union(t.listsWithNulls, o.listsWithNulls)
-	t.ReadOptions.NeedsVersion4, t.shapes = t.ReadOptions.NeedsVersion4 || o.ReadOptions.NeedsVersion4, xmlrows.MergeShapes(t.shapes, o.shapes)
+	t.shapes = xmlrows.MergeShapes(t.shapes, o.shapes)
 	t.markAbsentNullable(o)
 	t.mergeCategories(o)
 	t.mergeFileShapes(o)

@@ -16,7 +16,7 @@ func (t *Table) SampledShapes() (shapes map[string]string) {
 				shapes = map[string]string{}
 			}
 			if !t.hasSchema {
-				shape = withReleasedMembers(shape)
+				shape = withTextMembers(shape)
 			}
 			shapes[f.Name] = shape.String()
 		}
@@ -24,13 +24,13 @@ func (t *Table) SampledShapes() (shapes map[string]string) {
 	return shapes
 }
 
-// withReleasedMembers makes the times of day and intervals inside a nested value text, which queries of language 0.4 rely on.
-func withReleasedMembers(s plan.Shape) plan.Shape {
+// withTextMembers makes the times of day and intervals inside a nested value text, because later rows may have other text.
+func withTextMembers(s plan.Shape) plan.Shape {
 	for i, part := range s.Of {
 		if part.Storage().IsClock() || part.Stored == plan.Interval {
 			part.Field = plan.Field{Name: part.Name, Type: "string"}
 		}
-		s.Of[i] = withReleasedMembers(part)
+		s.Of[i] = withTextMembers(part)
 	}
 	return s
 }
@@ -50,7 +50,7 @@ func (t *Table) shapeOf(f *plan.Field) (plan.Shape, bool) {
 		return shape, refines(shape, f)
 	case clockText:
 		return shape, !isDeclared && s.clocks == s.values && refines(shape, f)
-	case plan.List, plan.Struct: // Language 0.4 samples even the declared columns of a JSON file.
+	case plan.List, plan.Struct: // A declared column of a JSON file is sampled too.
 		return shape, (!isDeclared || s.nested > 0) && refines(shape, f)
 	}
 	return shape, false

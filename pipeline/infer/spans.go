@@ -29,7 +29,7 @@ func (t *Table) asSpans(f plan.Field) (a Alternative, ok bool) {
 // canReadSpans reports whether a column may take the alternative of asSpans.
 func (t *Table) canReadSpans(column string) bool {
 	s := t.notations[column]
-	return !t.keepsSpansAsText && len(t.markers[column]) == 0 && (s == nil || len(s.blanks) == 0)
+	return len(t.markers[column]) == 0 && (s == nil || len(s.blanks) == 0)
 }
 
 // hasIntervals reports whether a text column holds intervals, however the pipeline uses it.
@@ -38,19 +38,3 @@ func (t *Table) hasIntervals(column string) bool {
 	isCertain := t.fileShapes[column].Stored == plan.IntervalText || s != nil && s.spans.HasFullInterval()
 	return isCertain && t.canReadSpans(column)
 }
-
-// HoldIntervalsAsText applies the alternative of asSpans for language 0.4. Steps see the intervals, and sinks keep their
-// text columns.
-func (t *Table) HoldIntervalsAsText(f plan.Field) {
-	if t.hasEmpty[f.Name] { // Only the decoder can make them null.
-		t.Retype(f, "")
-		return
-	}
-	if t.fileShapes == nil {
-		t.fileShapes = map[string]plan.Shape{}
-	}
-	t.fileShapes[f.Name] = f.Shape()
-}
-
-// KeepSpansAsText is for a stream of language 0.4, whose state depends on the types of its columns.
-func (t *Table) KeepSpansAsText() { t.keepsSpansAsText = true }

@@ -9,11 +9,10 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/xlsx"
 	"github.com/runink/runink/pipeline/format/xmlrows"
 )
 
-// Inference takes a file literally, as release 0.4 did: one blank string makes a column of numbers text. Table.Tidy
+// Inference first takes a file literally: one blank string makes a column of numbers text. Table.Tidy then
 // offers the better readings, and the caller chooses. A plan does not record the choice, because readers follow its
 // columns.
 
@@ -62,8 +61,7 @@ func (t *Table) resolveUntidy(c *column) {
 	}
 }
 
-// Tidy calls accept for each reading that differs from that of release 0.4, and applies those that it accepts. A
-// MovedValue is already in effect, and only plan.XMLShapes.SingleValues can undo it.
+// Tidy calls accept for each reading that differs from the literal one, and applies those that it accepts.
 func (t *Table) Tidy(accept func(Alternative) bool) {
 	for _, f := range t.Fields {
 		if tidy, ok := t.tidyTypes[f.Name]; ok && !t.declared[f.Name] && !t.partitions[f.Name] {
@@ -71,11 +69,6 @@ func (t *Table) Tidy(accept func(Alternative) bool) {
 		}
 	}
 	t.joinRowText(accept)
-	for _, n := range t.Notes {
-		if n.Topic == format.MovedValue {
-			accept(Alternative{Kind: MovedValue, Path: n.Column, Correction: n.Text})
-		}
-	}
 }
 
 func (t *Table) tidyColumn(literal, tidy plan.Field, accept func(Alternative) bool) {
@@ -85,16 +78,7 @@ func (t *Table) tidyColumn(literal, tidy plan.Field, accept func(Alternative) bo
 		return
 	}
 	tidy.Name, tidy.Nullable = name, literal.Nullable || len(missing) > 0
-	a := Alternative{Kind: Untidy, Field: tidy}
-	if t.ReadOptions.SourceFormat == xlsx.Def.Name { // Cells have types, so the literal reading is wrong.
-		a.Correction = fmt.Sprintf("column %q is read as %s, without its blank cells and repeated headers; ", name, tidy.Type)
-		if literal.Type == "string" || literal.Type == "json" {
-			a.Correction += fmt.Sprintf(`set types=["%s=%s"] on @source to read it as text`, name, literal.Type)
-		} else {
-			a.Correction += "require a value in a contract to reject the rows with blank cells"
-		}
-	}
-	if accept(a) {
+	if accept(Alternative{Kind: Untidy, Field: tidy}) {
 		t.ReadOptions.InferredNullMarkers = union(t.ReadOptions.InferredNullMarkers, missing)
 		t.Retype(tidy, "")
 	}
@@ -155,7 +139,7 @@ func (t *Table) mergeUntidy(o *Table) {
 		}
 	}
 	for _, n := range o.Notes {
-		if (n.Topic == format.MovedValue || n.Topic == format.ChangedDefault) && !slices.Contains(t.Notes, n) {
+		if n.Topic == format.ChosenReading && !slices.Contains(t.Notes, n) {
 			t.Notes = append(t.Notes, n)
 		}
 	}
@@ -175,8 +159,7 @@ func (t *Table) joinRowText(accept func(Alternative) bool) {
 			return
 		}
 	}
-	correction := fmt.Sprintf(`rows with only text have it in column %q, like the other rows; set types=["%s=%s"] on @source to keep it in column %[2]q`, beside, alone, typeName(&dropped))
-	if !accept(Alternative{Kind: RowText, Field: dropped, Correction: correction}) {
+	if !accept(Alternative{Kind: RowText, Field: dropped}) {
 		return
 	}
 	t.Fields[to] = joined

@@ -206,7 +206,7 @@ var vocabulary = map[string]*annotationSpec{
 		plannedKeys: []string{"replicas"},
 	},
 	"parallel": {
-		doc:            "Runs a source or step in several slices, each of which processes a share of the rows. In a batch pipeline of language 0.5, they are workers",
+		doc:            "Runs a source or step in several slices, each of which processes a share of the rows. In a batch pipeline, they are workers",
 		allowedInBlock: true, implemented: true, positional: []Key{{"number", "The number of slices, at most 64"}},
 		keys: []Key{
 			{"key", "On a row-by-row step: rows with equal values in these columns go to the same slice and stay in order"},
@@ -227,7 +227,7 @@ var vocabulary = map[string]*annotationSpec{
 	"herd":   {doc: "The herd that the pipeline belongs to. The pipeline uses that herd's quota and secrets", allowedInBlock: true, allowedInSection: true, implemented: true, positional: []Key{{"name", "The name of the herd"}}},
 	"secret": {doc: "Passes one of the herd's secrets to a Go step, an `@llm` step, or a source or sink that uses a connector", allowedInBlock: true, implemented: true, positional: []Key{{"path", "The path of the secret, such as `warehouse/password`"}}, keys: []Key{{"as", "`env:NAME` for an environment variable, `file`, or `auth` for a connector or a language model. By default, the step reads the secret with `ctx.Secret`"}}},
 	"egress": {doc: "Allows a [Go step](../pipelines/go-steps.md#connections), or a [Python or exec step](../pipelines/python-packages.md#connections), to connect to a host outside the cluster", allowedInBlock: true, implemented: true, positional: []Key{{"address", "`HOST:PORT`, such as `api.example.org:443`"}}},
-	"nulls":  {doc: "Sets how expressions handle nulls ([expressions.md](../pipelines/expressions.md#nulls))", allowedInSection: true, implemented: true, positional: []Key{{"rules", "`sql`: an operator returns null for a null operand, and a null condition counts as false. `reject`: a null operand rejects the row. The default depends on `@language`"}}},
+	"nulls":  {doc: "Sets how expressions handle nulls ([expressions.md](../pipelines/expressions.md#nulls))", allowedInSection: true, implemented: true, positional: []Key{{"rules", "`sql`: an operator returns null for a null operand, and a null condition counts as false. `reject`: a null operand rejects the row. The default is `sql`"}}},
 	"owner":  {doc: "The person or team responsible for the pipeline", allowedInSection: true, implemented: true, positional: []Key{{"mail", "An email address"}}},
 	"module": {doc: "The layer that the pipeline belongs to", allowedInSection: true, implemented: true, positional: []Key{{"layer", "The name of the layer"}}},
 	"dialect": {
@@ -235,8 +235,8 @@ var vocabulary = map[string]*annotationSpec{
 		allowedInSection: true, implemented: true, positional: []Key{{"database", "`duckdb` (the default) or `postgres`"}},
 	},
 	"language": {
-		doc:              "The [language version](../pipelines/language.md#language-versions), which selects the pipeline's defaults",
-		allowedInSection: true, implemented: true, positional: []Key{{"version", "One of " + joinNames(VersionNames()) + ". Defaults to the oldest"}},
+		doc:              "Has no effect, and can be removed",
+		allowedInSection: true, implemented: true, positional: []Key{{"version", "Must be `" + acceptedVersion + "`"}},
 	},
 	"name": {
 		doc:              "The [name](../pipelines/language.md#pipeline-names) under which the pipeline's read positions, checkpoints, row counts and schedule are stored",

@@ -82,7 +82,7 @@ func exampleRow(p *plan.Plan, schema plan.Schema, cells map[string]*string) (*ve
 	d.Decode([]byte("{}"), 0, 1)
 	row := &d.Rows
 	for i, f := range schema.Fields {
-		if f.Type == "string" && !f.Nullable && p.Version >= 5 { // The steps of older plans see only text.
+		if f.Type == "string" && !f.Nullable {
 			row.Cols[i].SetString(0, zeroText(stored.TypeOf(f.Shape())))
 		}
 	}
@@ -97,9 +97,6 @@ func exampleRow(p *plan.Plan, schema plan.Schema, cells map[string]*string) (*ve
 		switch v, err := ParseCell(&schema.Fields[i], *cells[name]); {
 		case err == nil:
 			row.Cols[i] = v
-		case schema.Fields[i].Type == "string": // Language 0.4 allows any text, and the compiler has warned of it.
-			row.Cols[i].Reset(vector.Text, 1)
-			row.Cols[i].SetString(0, *cells[name])
 		default:
 			return nil, errs.E(errs.Invalid, "read example", "%s: %w", name, err)
 		}

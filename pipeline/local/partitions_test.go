@@ -17,7 +17,7 @@ import (
 
 // dailyPipeline returns a pipeline whose query overwrites a day of table t, by the column sold.
 func dailyPipeline(query string) []byte {
-	return []byte(`@language("0.5") @partitioned(by=day, since="2026-03-01", zone="America/New_York")` + "\nScenario: Test\n\n" +
+	return []byte(`@partitioned(by=day, since="2026-03-01", zone="America/New_York")` + "\nScenario: Test\n\n" +
 		"@step(\"sql\", on_error=fail)\n\"\"\"\n" + query + "\n\"\"\"\n\n" + `@sink("table://t", mode=overwrite, time=sold, on_error=fail)`)
 }
 

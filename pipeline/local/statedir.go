@@ -85,7 +85,7 @@ func ReadInferredSources(dir string) (map[string]plan.InferredSource, error) {
 	}
 	for _, state := range m.States {
 		if state.IsIncremental() && len(m.Slices) > 0 {
-			return plan.WithSavedStates(m.Found, m.States), nil
+			return m.Found, nil
 		}
 	}
 	for block, found := range m.Found {
@@ -97,7 +97,7 @@ func ReadInferredSources(dir string) (map[string]plan.InferredSource, error) {
 			delete(m.Found, block)
 		}
 	}
-	return plan.WithSavedStates(m.Found, m.States), nil
+	return m.Found, nil
 }
 
 // readManifest reads the manifest in dir. If pipeline is empty, it accepts the manifest of any pipeline.

@@ -18,7 +18,7 @@ import (
 
 // runQuery runs a pipeline of one query and the given sinks.
 func runQuery(t *testing.T, dir, query string, options local.Options, sinks ...string) error {
-	dsl := "@language(\"0.5\")\nScenario: Test\n\n@step(\"sql\", name=q, on_error=fail)\n\"\"\"\n" + query + "\n\"\"\"\n"
+	dsl := "Scenario: Test\n\n@step(\"sql\", name=q, on_error=fail)\n\"\"\"\n" + query + "\n\"\"\"\n"
 	for _, sink := range sinks {
 		dsl += "\n@sink(" + sink + ", on_error=fail)\n"
 	}

@@ -58,15 +58,13 @@ type Expr struct {
 	Spelling string         // of a constant or a parameter, in a plan
 
 	PlanType string     // in which the engine computes a call
-	Precise  types.Type // the type before language 0.4 widened it, or Null
-	Released *Correction
+	CastTo   types.Type // the type that a cast has given an OpText, or Null
 
 	ReturnsNull bool // even if no argument is null
 	CanFail     bool // it or an argument can reject a row
 	Constant    bool // it has the same value in all rows
-	IsCorrected bool // it or an argument has a released form
-	NeedsTree   bool // plan version 4 cannot express it
-	Size        int  // the number of operations that it would have in plan version 4, up to MaxParts+1
+	UsesKernel  bool // it or an argument is a call without a registry.Body
+	Size        int  // the number of its operations, counting each use by a body, up to maxParts+1
 
 	At      int
 	Written string // its text in the query, unless it has been generated
@@ -108,8 +106,7 @@ func HasFloat(list []*Expr) bool {
 func (s *Expr) SetArgs(args []*Expr) {
 	s.Args = args
 	s.Constant = s.Call != nil && !s.Call.Volatile
-	s.NeedsTree = s.Call != nil && s.Call.Body == ""
-	s.IsCorrected = s.Released != nil
+	s.UsesKernel = s.Call != nil && s.Call.Body == ""
 	s.Size = 1
 	uses := make([]int, len(args))
 	if s.Call != nil {
@@ -118,16 +115,9 @@ func (s *Expr) SetArgs(args []*Expr) {
 	for i, a := range args {
 		s.Constant = s.Constant && a.Constant
 		s.CanFail = s.CanFail || a.CanFail
-		s.IsCorrected = s.IsCorrected || a.IsCorrected
-		s.NeedsTree = s.NeedsTree || a.NeedsTree
+		s.UsesKernel = s.UsesKernel || a.UsesKernel
 		s.Size = min(s.Size+max(uses[i], 1)*a.Size, maxParts+1)
 	}
-}
-
-// Correction is the form that an expression had in release 0.4.
-type Correction struct {
-	*Expr
-	Fault string // what it gets wrong without failing, or ""
 }
 
 // SubqueryKind says how the rows of a subquery become a value.
@@ -140,7 +130,7 @@ const (
 	AnySubquery // the expression's arguments are compared with each row
 )
 
-// MaxParts limits the operators of one expression in plan version 4.
+// maxParts limits the size of the expressions that rules traverse without memoization.
 const maxParts = 10_000
 
 // Subquery is a query within an expression. The binder replaces it with a join, so no rule sees one.

@@ -13,61 +13,31 @@ import (
 
 // Printer writes expressions into a plan.
 type Printer struct {
-	Settings
 	Names map[*Column]string
 }
 
-// Text returns the form of plan version 4 if the language has a use for it, and otherwise an expr.TypedTree.
+// Text returns an expr.TypedTree for a call, and otherwise the name of a column or the spelling of a constant.
 func (p Printer) Text(s *Expr) string {
-	if s.Call == nil || !p.ExactTypes && p.fitsVersion4(s) && !p.NeedsDeclaration(s.Type) {
-		return p.version4(s)
+	switch {
+	case s.Call != nil:
+		return p.tree(s)
+	case s.Op == OpColumn:
+		return p.Names[s.Column]
 	}
-	return p.tree(s)
+	return s.Spelling
 }
 
 // ColumnText is like Text. It also tells sinks and later steps the type of the value.
 func (p Printer) ColumnText(s *Expr) string {
-	switch {
-	case s.Op == OpColumn && !p.copyLosesType(s.Type):
-		return p.version4(s)
-	case p.NeedsDeclaration(s.Type) || !p.fitsVersion4(s):
-		return p.tree(s)
-	case s.Op == OpColumn:
-		return p.version4(Combine(s.At, "date", types.Date, s))
-	case s.Type.Kind == types.TimestampKind:
-		return fmt.Sprintf("sql_zoned(%s, %t)", p.version4(s), s.Type.Zoned)
+	if s.Op == OpColumn && !copyLosesType(s.Type) {
+		return p.Text(s)
 	}
-	return p.version4(s)
+	return p.tree(s)
 }
 
 // copyLosesType reports whether a column needs more than its name. A plain copy makes a date a timestamp, and widens a number.
-func (p Printer) copyLosesType(t types.Type) bool {
-	return !p.Frozen && t == types.Date || p.ExactTypes && t.IsNumber() && t != types.Int64 && t != types.Float64
-}
-
-// fitsVersion4 is also false if that form, which repeats a value for each use, would be slow.
-func (p Printer) fitsVersion4(s *Expr) bool {
-	const smallSize, maxGrowth = 64, 3
-	if s.NeedsTree || s.Size > maxParts {
-		return false
-	}
-	if p.Frozen || s.Size <= smallSize {
-		return true
-	}
-	w := p.newTreeWriter()
-	w.operand(s)
-	return s.Size <= maxGrowth*w.operands
-}
-
-// version4 is frozen, like registry.Body.
-func (p Printer) version4(s *Expr) string {
-	switch {
-	case s.Op == OpColumn:
-		return p.Names[s.Column]
-	case s.Call == nil:
-		return s.Spelling
-	}
-	return s.Call.Body.Fill(len(s.Args), func(i int) string { return p.version4(s.Args[i]) })
+func copyLosesType(t types.Type) bool {
+	return t == types.Date || t.IsNumber() && t != types.Int64 && t != types.Float64
 }
 
 func (p Printer) tree(s *Expr) string {
@@ -86,15 +56,14 @@ func declaredType(t types.Type) types.Type {
 
 // DiffersFromComputed reports whether a column of a nested type may have another plan type than a computed value of that
 // type. A file's list with null elements is JSON, for example.
-func (s Settings) DiffersFromComputed(t types.Type) bool {
-	return s.ExactTypes && t.IsNested() && CarrierOf(t).PlanType != expr.FieldOf(declaredType(t)).Type
+func DiffersFromComputed(t types.Type) bool {
+	return t.IsNested() && CarrierOf(t).PlanType != expr.FieldOf(declaredType(t)).Type
 }
 
 // treeWriter collects the distinct calls of an expression.
 type treeWriter struct {
-	operand  func(*Expr) string
-	calls    []string
-	operands int
+	operand func(*Expr) string
+	calls   []string
 }
 
 func (p Printer) newTreeWriter() *treeWriter {
@@ -102,7 +71,7 @@ func (p Printer) newTreeWriter() *treeWriter {
 	references := map[string]string{}
 	w.operand = Memoized(func(s *Expr, operand func(*Expr) string) string {
 		if s.Call == nil {
-			return p.version4(s)
+			return p.Text(s)
 		}
 		if s.Call.Name == registry.Lambda { // It runs on other rows, so it shares no calls.
 			return p.tree(s.Args[0])
@@ -119,7 +88,6 @@ func (p Printer) newTreeWriter() *treeWriter {
 		if references[text] == "" {
 			references[text] = fmt.Sprintf("[%d]", len(w.calls))
 			w.calls = append(w.calls, text)
-			w.operands += len(s.Args)
 		}
 		return references[text]
 	})
@@ -136,20 +104,9 @@ func (p Printer) CallText(c Result) string {
 
 // Settings holds the choices on which the meaning of a query, or the form of its plan, depends.
 type Settings struct {
-	// ExactTypes is false for language 0.4. There, a computed number has 64 bits or 18 or 38 digits, and an interval without
-	// months is a duration.
-	ExactTypes bool
-	// Frozen gives a query that release 0.4 accepted the steps that it had there, even where they are wrong for some values.
-	// Checkpoints and clusters of that release need them.
-	Frozen bool
 	// Postgres chooses PostgreSQL's meaning where DuckDB has another.
 	Postgres  bool
 	Streaming bool
 	// TimesAsKeys makes equal times an ordinary key of a join of streams, instead of a limit on their event times.
 	TimesAsKeys bool
-}
-
-// NeedsDeclaration reports whether the steps that compute a column would not give it its type on their own.
-func (s Settings) NeedsDeclaration(t types.Type) bool {
-	return s.ExactTypes || NeedsKernels(t)
 }

@@ -20,10 +20,6 @@ type Table struct {
 	Operation string
 	// HidesOperation is true if a query gets Operation only by naming it, because the database's table has no such column.
 	HidesOperation bool
-	// IsComputed reports whether a field comes from an expression, whose shape release 0.4 did not pass on. It may be nil.
-	IsComputed func(field string) bool
-	// SubscriptWarning returns the warning for x[n], where x is a list or JSON within a field, or "". It may be nil.
-	SubscriptWarning func(field string, isList bool) string
 	// MayHaveInferredJSON reports whether a field, or a part of it, may be JSON only because its sampled values had no common type. It may be nil.
 	MayHaveInferredJSON func(field string) bool
 

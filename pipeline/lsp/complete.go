@@ -23,10 +23,6 @@ func (d *document) complete(offset int) []completionItem {
 	for namesStream && strings.HasSuffix(before[:start], "-") {
 		start = wordStart(before[:start-1])
 	}
-	namesVersion := c.annotation != nil && c.annotation.Name == "language"
-	if namesVersion {
-		start = len(strings.TrimRight(before, "0123456789."))
-	}
 	items, replaced, seen := []completionItem{}, d.text.span(start, offset), map[string]bool{}
 	add := func(kind int, name, text, detail string) {
 		if !seen[name] && strings.HasPrefix(strings.ToLower(name), strings.ToLower(before[start:])) {
@@ -45,8 +41,6 @@ func (d *document) complete(offset int) []completionItem {
 			add(itemKeyword, a.Name, a.Name, a.Doc)
 		}
 	case c.annotation == nil, c.key == "name", c.key == "file":
-	case namesVersion:
-		addAll(itemKeyword, lang.VersionNames()...)
 	case c.annotation.Name == "dialect":
 		addAll(itemKeyword, lang.Dialects()...)
 	case strings.HasSuffix(before[:start], "${"):

@@ -34,7 +34,7 @@ type Call struct {
 	Streaming bool
 	// Changelog is true if its rows can also be retracted.
 	Changelog bool
-	// SQLNulls is true if the pipeline has @nulls(sql).
+	// SQLNulls is true unless the pipeline has @nulls(reject).
 	SQLNulls bool
 	// Query is the result of Check for a step with Def.IsQuery. It stays empty after an error.
 	Query string
@@ -61,13 +61,6 @@ type Compiler interface {
 	SubExpr(v lang.Value, offset int, src string) *expr.Node
 	// Params returns the pipeline's parameters.
 	Params() []plan.Param
-	// AllowsNull reports whether a column that was not nullable in earlier releases may be made nullable. If a
-	// downstream block does not accept nulls, AllowsNull emits a warning and returns false. warning is the format
-	// string for that warning, and is formatted with the key of a.
-	AllowsNull(a *lang.Arg, warning string) bool
-	// Widened returns the result type for sums or products of typ. A decimal becomes a wide (38-digit) decimal,
-	// unless a downstream block accepts only the 18-digit decimal that earlier releases produced.
-	Widened(typ string) string
 
 	// Join parses with=, on= and kind=; the kind must be inner or one of kinds. It returns the name and the columns
 	// of the right side. fields is nil if the columns are unknown.
@@ -86,10 +79,6 @@ type Compiler interface {
 	AddRightLineage(field, from string)
 	// CanReject declares whether the step can reject a row.
 	CanReject(bool)
-	// NeedsVersion3 declares that the step needs an engine that supports plan version 3.
-	NeedsVersion3()
-	// NeedsVersion4 declares that the step needs an engine that supports plan version 4.
-	NeedsVersion4()
 	// RarelyRejects declares that the step can reject a row, but that the pipeline is not required to handle the
 	// rejection. An unhandled rejection fails the run.
 	RarelyRejects()

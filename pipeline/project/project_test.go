@@ -63,7 +63,7 @@ func (f files) mustCompile(t *testing.T, target string) *Project {
 
 // pipeline returns a scenario whose first block is on line 4.
 func pipeline(section string, blocks ...string) string {
-	return `@language("0.5") ` + section + "\nScenario: Test\n\n" + strings.Join(blocks, "\n\n") + "\n\n@dlq(\"file://bad.jsonl\")\n\n"
+	return `` + section + "\nScenario: Test\n\n" + strings.Join(blocks, "\n\n") + "\n\n@dlq(\"file://bad.jsonl\")\n\n"
 }
 
 // query returns a scenario with the query on line 6 and the sink on line 9.

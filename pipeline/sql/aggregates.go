@@ -32,16 +32,15 @@ var keepsNulls = []string{"first", "arbitrary", "last", "list", "array_agg", "ar
 
 // callBuilder assembles a call of the engine, whose options can have expressions too.
 type callBuilder struct {
-	function   string
-	parts      []string // the templates of its arguments and options
-	args       []*logical.Expr
-	typ        types.Type
-	nullable   bool
-	encoded    types.Type    // if set, the engine collects the texts of elements of this type
-	fraction   *logical.Expr // if set, the result is this percentile of those elements
-	sortable   types.Type    // if set, the engine chooses among the registry.Sortable texts of this type
-	unit       *logical.Expr // if set, the engine's result counts this last digit of a decimal
-	roundsDown bool          // a fraction of that digit; language 0.4 rounds it towards zero
+	function string
+	parts    []string // the templates of its arguments and options
+	args     []*logical.Expr
+	typ      types.Type
+	nullable bool
+	encoded  types.Type    // if set, the engine collects the texts of elements of this type
+	fraction *logical.Expr // if set, the result is this percentile of those elements
+	sortable types.Type    // if set, the engine chooses among the registry.Sortable texts of this type
+	unit     *logical.Expr // if set, the engine's result counts this last digit of a decimal
 }
 
 // finish returns the value of the call, given the engine's result.
@@ -58,13 +57,7 @@ func (c *callBuilder) finish(s *logical.Expr) *logical.Expr {
 	if c.unit == nil {
 		return s
 	}
-	fromUnits := func(units *logical.Expr) *logical.Expr {
-		return callAs(s.At, "$from_units", types.Decimal(types.MaxDigits, int(c.unit.Type.Scale)), units, c.unit)
-	}
-	if c.roundsDown {
-		return fromUnits(call(s.At, "floor", s))
-	}
-	return fromUnits(s)
+	return callAs(s.At, "$from_units", types.Decimal(types.MaxDigits, int(c.unit.Type.Scale)), call(s.At, "floor", s), c.unit)
 }
 
 // placeholder returns the text that stands for a value in a part.
@@ -164,7 +157,7 @@ func (e *exprBinder) aggregateOf(f *syntax.Call, name string) *callBuilder {
 	if name == "count" && f.Distinct {
 		a.values = mapAll(a.values, keyOf)
 	}
-	a.addValues(mapAll(a.values, e.chooseForm)...)
+	a.addValues(a.values...)
 	if f.Distinct {
 		a.addDistinct()
 	}
@@ -231,7 +224,7 @@ func (a *aggregateBinder) checkTypes() {
 	if strings.HasPrefix(a.function, "percentile") {
 		a.setFraction()
 	}
-	if t := a.values[0].Type; a.function == "percentile" && a.ExactTypes && (t.HasDate() || t == types.Time || t == types.Interval || t == types.Duration) {
+	if t := a.values[0].Type; a.function == "percentile" && (t.HasDate() || t == types.Time || t == types.Interval || t == types.Duration) {
 		a.interpolateTimes()
 	}
 	const maxScale = 6 // With more places, ordinary values have too many digits, and the result stays a float.
@@ -291,7 +284,6 @@ func (a *aggregateBinder) choosesByKey() bool {
 // interpolateUnits makes a percentile of decimals keep their scale and drop further digits, as it does in DuckDB. The
 // engine interpolates floats, so it gets whole numbers of the last digit, which floats hold exactly.
 func (a *aggregateBinder) interpolateUnits(scale int) {
-	a.roundsDown = a.ExactTypes
 	power := types.Power(scale)
 	unit := textLiteral(new(big.Rat).SetFrac(big.NewInt(1), power).FloatString(scale), a.at)
 	a.unit = callAs(a.at, "$decimal", types.Decimal(plan.MaxDigits, scale), unit, logical.IntLiteral(int64(scale), a.at))
@@ -299,8 +291,7 @@ func (a *aggregateBinder) interpolateUnits(scale int) {
 	a.values[0] = callAs(a.at, "$check_units", types.Int64, units)
 }
 
-// interpolateTimes makes a percentile of times or intervals collect them. Language 0.4 refuses it, and may then read the
-// column as text.
+// interpolateTimes makes a percentile of times or intervals collect them.
 func (a *aggregateBinder) interpolateTimes() {
 	value := a.values[0]
 	switch value.Type {
@@ -318,7 +309,7 @@ func (a *aggregateBinder) interpolateTimes() {
 // setListType encodes the values that the engine cannot collect.
 func (a *aggregateBinder) setListType() {
 	element := a.typ
-	if element != types.Boolean && element != types.UUID && !logical.IsText(element) && (!element.IsNumber() || registry.IsHeldAsDecimal(element) || element.IsBig() && a.ExactTypes) {
+	if element != types.Boolean && element != types.UUID && !logical.IsText(element) && (!element.IsNumber() || registry.IsHeldAsDecimal(element) || element.IsBig()) {
 		a.values[0] = call(a.at, registry.Encode, a.values[0])
 		a.encoded = a.values[0].Call.Params[0]
 		element = types.Text

@@ -67,7 +67,7 @@ func resolve(name string, result types.Type, args []*logical.Expr) (*registry.Ca
 
 // argumentType leaves the type of a string literal open.
 func argumentType(s *logical.Expr) types.Type {
-	if s.Op == logical.OpText && s.Precise == types.Null || isTextParam(s) {
+	if s.Op == logical.OpText && s.CastTo == types.Null || isTextParam(s) {
 		return types.Literal
 	}
 	return logical.VisibleType(s.Type)

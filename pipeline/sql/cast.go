@@ -36,11 +36,11 @@ func cast(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 	case from.Kind == types.FloatKind && registry.IsHeldAsDecimal(to) && (to.Digits > plan.MaxDigits || to.Digits == 0):
 		narrow := conversion(at, s, to) // The engine converts a float to only 18 digits.
 		// The last value is never used, but keeps the column free of nulls if s is.
-		return corrected(coalesce(at, try(narrow), castByKernel(at, s, to), narrow), narrow, "")
+		return coalesce(at, try(narrow), castByKernel(at, s, to), narrow)
 	case logical.IsText(from) && to == types.Date:
-		return dateOfText(at, s)
+		return callAs(at, "$to_date", types.Date, s)
 	case logical.IsText(from) && to.Zoned:
-		return corrected(conversion(at, s, to), callAs(at, "$iso_timestamp", to, s), "")
+		return conversion(at, s, to)
 	case from.Kind == types.TimestampKind && from.Kind == to.Kind && from.Zoned == to.Zoned:
 		return s
 	}
@@ -75,7 +75,7 @@ func castLiteral(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 		number := numberLiteral(text, s.At)
 		isNegativeZero := strings.HasPrefix(text, "-") && strings.Trim(text, "-0.") == ""
 		if to.IsExact() && !number.Type.IsExact() || to == types.Float64 && isNegativeZero {
-			return corrected(conversion(at, s, to), cast(at, number, to), "")
+			return conversion(at, s, to)
 		}
 		return cast(at, number, to)
 	case to == types.Duration:
@@ -106,14 +106,10 @@ func timeLiteral(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 }
 
 func castToText(at offset, s *logical.Expr) *logical.Expr {
-	text := conversion(at, unpadded(s), types.Text)
-	switch {
-	case s.Precise == types.Float32:
-		return corrected(conversion(at, s.As(s.Precise), types.Text), text, "the text of this real has the digits of a double")
-	case s.Type == types.Duration && asWritten(s) != s:
-		return corrected(castByKernel(at, s, types.Text), text, "")
+	if s.Type == types.Duration && asWritten(s) != s {
+		return castByKernel(at, s, types.Text)
 	}
-	return text
+	return conversion(at, unpadded(s), types.Text)
 }
 
 func castNested(at offset, s *logical.Expr, to types.Type) *logical.Expr {
@@ -121,17 +117,16 @@ func castNested(at offset, s *logical.Expr, to types.Type) *logical.Expr {
 	case from == to:
 		return s
 	case to == types.JSON && from.Kind == types.EnumKind:
-		return corrected(toJSON(s), conversion(at, s, to), "")
+		return toJSON(s)
 	case to == types.JSON && logical.IsText(from):
 		return conversion(at, s, to)
 	case to == types.JSON:
 		return jsonOf(at, s)
 	case from == types.JSON && to.Kind == types.ListKind && logical.IsStorable(to):
-		unconverted := part(at, s, nil, logical.HeldIn(to, logical.ShapeOf(to), true), logical.ShapeOf(to))
 		if to.Element() == types.JSON {
-			return unconverted
+			return part(at, s, nil, logical.HeldIn(to, logical.ShapeOf(to), true), logical.ShapeOf(to))
 		}
-		return corrected(castByKernel(at, s, to), unconverted, "")
+		return castByKernel(at, s, to)
 	case from == types.JSON && !to.IsNested():
 		return cast(at, jsonText(s), to)
 	case from.IsNested() && fitsAsText(from, to):

@@ -137,11 +137,10 @@ func convert(s *logical.Expr, to types.Type) *logical.Expr {
 	case from == to, logical.IsText(from) && logical.IsText(to), from.Kind == types.TimestampKind && to.Kind == from.Kind:
 		return s
 	case from.IsNested() && fitsAsText(from, to), from == types.JSON:
-		same := reshaped(part(s.At, s, nil, types.JSON, logical.ShapeOf(types.JSON)), to)
 		if hasReal(from) != hasReal(to) { // The text of a real has too few digits for a double, and that of an integer too many for a real.
-			return corrected(castByKernel(s.At, s, to), same, "")
+			return castByKernel(s.At, s, to)
 		}
-		return same
+		return reshaped(part(s.At, s, nil, types.JSON, logical.ShapeOf(types.JSON)), to)
 	case to == types.Uint(64) && logical.IsInteger(from):
 		return retyped(s, to)
 	case from.IsExact() && logical.AreHeldAlike(from, to) && from.Scale == to.Scale:

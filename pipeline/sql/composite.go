@@ -106,7 +106,7 @@ func (e *exprBinder) aggregateOfValue(f syntax.Call, name string, x *logical.Exp
 	case name == "sum" && e.Postgres && x.Type.Kind == types.IntegerKind && !isSmallInteger(x):
 		x = asNumeric(x)
 	case name == "sum" && x.Type.IsNumber():
-		x = e.signed(x)
+		x = signed(x)
 	case x.Type == types.Interval && (name == "mode" || name == "median"), x.Type == types.Interval && f.Distinct && (name == "sum" || name == "avg"):
 		return call(at, "$"+name+"_of_spans", e.listOfValues(f, x))
 	case aggregateFunctions[name] == "list" && needsKey(x.Type): // Equal values can have different texts.

@@ -24,7 +24,6 @@ func Condition(text string, t *logical.Table, catalog Catalog) (expression strin
 			fail(len(prefix), "combine conditions with AND", "expected one condition")
 		}
 		b := newBinder(statement, q, catalog)
-		b.Frozen = false // Release 0.4 had no such conditions.
 		row := b.scanQuery(0, t)
 		e := &exprBinder{binder: b, scope: &scope{columns: named(0, row, t.Stream, syntax.Alias{}).columns}, clause: "a rule"}
 		c := condition(e.clause, e.bind(values.Rows[0][0]))
@@ -35,7 +34,7 @@ func Condition(text string, t *logical.Table, catalog Catalog) (expression strin
 		for _, o := range row.outputs {
 			names[o.column] = types.Quote(o.name, "`")
 		}
-		expression = logical.Printer{Settings: b.Settings, Names: names}.Text(c)
+		expression = logical.Printer{Names: names}.Text(c)
 	}), statement)
 	if e, ok := errors.AsType[*Error](err); ok {
 		e.Offset = min(max(e.Offset-len(prefix), 0), len(text))

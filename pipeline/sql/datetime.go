@@ -47,9 +47,9 @@ func (e *exprBinder) sessionValue(n *syntax.SessionValue) *logical.Expr {
 	return cast(n.Pos(), e.now(n.Pos()), typ)
 }
 
-// finite makes an infinite time null. Language 0.4 rejects the row instead, because its columns must not become nullable.
-func (e *exprBinder) finite(s *logical.Expr) *logical.Expr {
-	if !e.ExactTypes || !s.Type.HasDate() || isFiniteConstant(s) {
+// finite makes an infinite time null.
+func nullIfInfinite(s *logical.Expr) *logical.Expr {
+	if !s.Type.HasDate() || isFiniteConstant(s) {
 		return s
 	}
 	return callAs(s.At, registry.Finite, s.Type, s)
@@ -57,14 +57,14 @@ func (e *exprBinder) finite(s *logical.Expr) *logical.Expr {
 
 // isFiniteConstant relies on the two sources of an infinite constant: a kernel, and the conversion of a text.
 func isFiniteConstant(s *logical.Expr) bool {
-	return s.Constant && !s.NeedsTree && !s.Contains(func(part *logical.Expr) bool { return part.Function() == toInfinity })
+	return s.Constant && !s.UsesKernel && !s.Contains(func(part *logical.Expr) bool { return part.Function() == toInfinity })
 }
 
 func (e *exprBinder) withFiniteTimes(function string, args []*logical.Expr) []*logical.Expr {
 	if !registry.NeedsFiniteTimes(function) {
 		return args
 	}
-	return mapAll(args, e.finite)
+	return mapAll(args, nullIfInfinite)
 }
 
 // timeFunction binds the functions of times that depend on a literal, or on whether a timestamp has a zone.
@@ -89,8 +89,7 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	case name == "date_trunc" && n == 2 && args[1].Type != types.Interval && intervalUnits[datePart(args[0])] != logical.Interval{}:
 		return call(at, "$truncate", args[1], textLiteral(datePart(args[0]), at))
 	case (name == "century" || name == "millennium") && n == 1 && args[0].Type.HasDate():
-		afterYear0 := call(at, name, args...)
-		return corrected(call(at, "$signed_"+name, args...), afterYear0, "")
+		return call(at, "$signed_"+name, args...)
 	case name == "to_char" && n == 2 && withLogicalType(args[0]).Type == types.Time && !datePatterns().MatchString(args[1].Literal) && args[1].Op == logical.OpText:
 		return call(at, name, call(at, "+", zero(types.Date, at), args[0]), args[1])
 	case name == "date_diff" && n == 3:
@@ -104,22 +103,15 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	case (name == "time_bucket" || name == "date_bin") && n > 1 && args[0].Type == types.Interval && args[0].Span != nil && isDuration(*args[0].Span):
 		return scalarCall(at, name, slices.Concat([]*logical.Expr{cast(at, args[0], types.Duration)}, args[1:]))
 	case name == "time_bucket" && n == 3 && args[1].Type == types.Date && args[2].Type.Kind == types.TimestampKind:
-		start := call(at, name, args...)
-		return corrected(start, cast(at, start, types.Date), "time_bucket of a date drops the time of day of its origin")
+		return call(at, name, args...)
 	case name == "time_bucket" && n > 1 && args[1].Type == types.Date:
 		return cast(at, call(at, name, args...), types.Date)
 	case name == "date" && n == 1 && args[0].Op == logical.OpText:
 		return cast(at, args[0], types.Date)
 	case name == "date" && n == 1 && logical.IsText(args[0].Type):
-		text := unpadded(args[0])
-		return corrected(cast(at, text, types.Date), callAs(at, "$iso_date", types.Date, text), "date takes the day in UTC if its text has an offset")
+		return cast(at, unpadded(args[0]), types.Date)
 	}
 	return nil
-}
-
-// dateOfText casts a computed text. Release 0.4 takes the date of its timestamp, which at 24:00 is the next day.
-func dateOfText(at offset, s *logical.Expr) *logical.Expr {
-	return corrected(callAs(at, "$to_date", types.Date, s), conversion(at, s, types.Date), "")
 }
 
 var datePatterns = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)[ydqw]|mm|mon`) })
@@ -164,7 +156,7 @@ func truncateInZone(at offset, part, instant, zone *logical.Expr) *logical.Expr 
 			return callAs(at, "$keep_offset", types.TimestampTZ, instant, t, truncated)
 		}
 		finite := callAs(at, registry.Finite, local.Type, local) // An infinite time has no offset.
-		return corrected(coalesce(at, keepOffset(finite), call(at, "$utc", zone, truncated)), keepOffset(local), "")
+		return coalesce(at, keepOffset(finite), call(at, "$utc", zone, truncated))
 	}
 	return call(at, "$utc", zone, truncated)
 }

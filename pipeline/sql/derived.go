@@ -42,7 +42,7 @@ func (e *exprBinder) derivedCall(f *syntax.Call, name string) *logical.Expr {
 		if !t.Type.HasDate() && t.Type != types.Time && t.Type != types.Null {
 			mismatch(at, "function "+name, t)
 		}
-		return nullWith(logical.IntLiteral(0, at), e.finite(t)) // The zone of the session is UTC.
+		return nullWith(logical.IntLiteral(0, at), nullIfInfinite(t)) // The zone of the session is UTC.
 	case name == "regexp_extract" && n >= 3 && writtenElements(f.Args[2]) != nil:
 		return e.namedGroups(f)
 	case (name == "strptime" || name == "try_strptime") && n == 2 && writtenElements(f.Args[1]) != nil:

@@ -11,7 +11,7 @@ import (
 
 // Difference is a construct that has another result in some databases.
 type Difference struct {
-	Schemes       []string // of those databases; nil if the result is one that only release 0.4 gave
+	Schemes       []string // of those databases
 	Message, Hint string
 }
 

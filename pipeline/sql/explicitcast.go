@@ -14,14 +14,14 @@ import (
 
 // castExpr binds CAST and TRY_CAST.
 func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
-	to := e.castTarget(writtenType(n.Type, 0))
+	to := castTarget(writtenType(n.Type, 0))
 	if list, ok := n.X.(*syntax.List); ok && to.Kind == types.ListKind && !n.Try {
-		if len(list.Elements) == 0 && e.ExactTypes { // It no longer fits a list of any type.
+		if len(list.Elements) == 0 { // It no longer fits a list of any type.
 			return retyped(makeList(list.Pos(), nil, logical.ElementOf(to)), to)
 		}
 		// The elements may have no common type.
 		return makeList(list.Pos(), mapAll(list.Elements, func(x syntax.Expr) *logical.Expr {
-			return e.castElement(e.bind(withMemberCasts(x, n.Type.Of[0], n.Try)), logical.ElementOf(to))
+			return checkedCast(e.bind(withMemberCasts(x, n.Type.Of[0], n.Try)), logical.ElementOf(to))
 		}), logical.ElementOf(to))
 	}
 	value := e.bind(withMemberCasts(n.X, n.Type, n.Try))
@@ -36,110 +36,44 @@ func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
 		return s
 	}
 	convert := func(s *logical.Expr) *logical.Expr {
-		// Release 0.4 gave a HUGEINT 18 digits, which only a longer literal is known to exceed.
-		isNarrow := n.Type.Name == "hugeint" && !e.ExactTypes && (e.Frozen || len(value.Literal) <= plan.MaxDigits)
-		e.differsIf(isNarrow && value.Literal == "" && (s.Type.Bits >= 64 || logical.IsText(s.Type)), narrowHugeInteger, n.Pos())
 		switch {
-		case isNarrow && s.Type.Kind == types.FloatKind && s.Op != logical.OpNull:
-			return conversion(s.At, s, to)
-		case isNarrow || keepsDigits:
+		case keepsDigits:
 			return cast(s.At, s, to)
-		case to == types.Date && !e.Frozen && mayHaveLayout(s):
+		case to == types.Date && mayHaveLayout(s):
 			return logical.Combine(s.At, "date", to, s)
 		}
-		return e.checkedCast(s, to)
+		return checkedCast(s, to)
 	}
 	switch {
-	case to == types.Text && logical.IsSampled(value.Type) && !e.ExactTypes: // Release 0.4 may have known it only as JSON.
-		return conversion(value.At, value.As(types.JSON), to)
 	case to == types.Text && isStoredAsOtherType(value):
 		return conversion(value.At, value, to)
-	case n.Type.Name == "hugeint" && !n.Try && !e.ExactTypes && !e.Frozen:
-		whole := *e.settle(convert(value))
-		whole.Precise = types.Int(128)
-		return &whole
-	case to.Kind == types.ListKind && value.Type == types.JSON && !e.ExactTypes && !e.Frozen && to.Element() != types.JSON:
-		return listAsJSON(n.Try, value, to)
 	case !n.Try:
 		return convert(value)
 	case to.IsNested() && value.Type != types.Null && types.Cast(logical.VisibleType(value.Type), to.Bare()) != nil:
 		return callAs(value.At, registry.TryCast, to.Bare(), value)
 	case value.Op == logical.OpText: // A mistake in a literal would be reported now.
 		value = callAs(value.At, "$string", types.Text, value)
-	case value.Type.Kind == types.FloatKind && to.Kind == types.DecimalKind && !e.ExactTypes:
-		value = callAs(value.At, "$string", types.Text, value)
 	}
 	return tryCast(value, convert)
 }
 
-// listAsJSON converts the elements of a JSON array. Sinks get the result as JSON, as they did in release 0.4.
-func listAsJSON(isTry bool, s *logical.Expr, to types.Type) *logical.Expr {
-	function := registry.Cast
-	if isTry {
-		function = registry.TryCast
-	}
-	return fromJSON(callAs(s.At, function, to.Bare(), s), logical.HeldIn(to, logical.ShapeOf(to), true))
-}
-
-// castTarget returns the type that the language gives to the result of a cast.
-func (e *exprBinder) castTarget(t types.Type) types.Type {
-	switch {
-	case t.Kind == types.ListKind && !e.ExactTypes && t.Element().Kind == types.DecimalKind:
-		return logical.ListOf(types.Decimal(types.MaxDigits, int(t.Element().Scale)))
-	case t.Kind == types.ListKind && !e.ExactTypes && logical.IsInteger(t.Element()) && !t.Element().Unsigned:
-		return logical.ListOf(types.Int64)
-	case t.Kind == types.ListKind:
-		return logical.ListOf(e.castTarget(t.Element()))
-	case t == types.Int(128) && !e.ExactTypes:
-		return types.Decimal(types.MaxDigits, 0)
+// castTarget returns the type of the result of a cast.
+func castTarget(t types.Type) types.Type {
+	if t.Kind == types.ListKind {
+		return logical.ListOf(castTarget(t.Element()))
 	}
 	return t
 }
 
-func (e *exprBinder) castElement(s *logical.Expr, to types.Type) *logical.Expr {
-	if e.ExactTypes || to == types.UUID {
-		return e.checkedCast(s, to)
-	}
-	return cast(s.At, s, to)
-}
-
-// checkedCast is like cast, but rejects a value that its type cannot hold.
-func (e *exprBinder) checkedCast(s *logical.Expr, to types.Type) *logical.Expr {
+// checkedCast is like cast, but rejects a value that its type cannot hold. Its result has exactly the given type.
+func checkedCast(s *logical.Expr, to types.Type) *logical.Expr {
+	at, from := s.At, s.Type
 	hasOtherUnit := to.Kind == types.TimestampKind && to.Scale != types.Timestamp.Scale
 	switch {
 	case to == types.Interval && s.Op == logical.OpText:
 		return intervalOfText(s.Literal, s.At)
-	case to == types.Interval && !e.ExactTypes:
-		return e.releasedInterval(s)
 	case s.Op != logical.OpNull && (to.Unsigned || to == types.UUID || hasOtherUnit || to == types.Int(128) && !logical.IsInteger(s.Type)):
 		return castByKernel(s.At, s, to)
-	case e.ExactTypes:
-		return exactCast(s, to)
-	}
-	result := withinRange(e.chooseForm(cast(s.At, s, to)), s.Type, to)
-	if to.Zoned && result.Call != nil && !s.Type.Zoned && !e.Frozen { // It would otherwise equal the cast without a zone.
-		return retyped(result, to)
-	}
-	return result
-}
-
-// releasedInterval is the cast to INTERVAL of language 0.4, which gives a duration where release 0.4 did.
-func (e *exprBinder) releasedInterval(s *logical.Expr) *logical.Expr {
-	switch clock := withLogicalType(s); {
-	case s.Type == types.Duration || s.Op == logical.OpNull:
-		return cast(s.At, s, types.Duration)
-	case clock.Type == types.Time:
-		return call(s.At, "+", retyped(clock, types.Duration), zero(types.Duration, s.At))
-	case e.Frozen && s.Type == types.Text: // The compiler may then read the column as durations, as release 0.4 did.
-		refuse(s.At, unfreezeHint, "converting a computed text to an interval")
-	}
-	return cast(s.At, s, types.Interval)
-}
-
-// exactCast is checkedCast from language 0.5 on. Its result has exactly the given type.
-func exactCast(s *logical.Expr, to types.Type) *logical.Expr {
-	at, from := s.At, s.Type
-	switch {
 	case to == types.JSON && from.Contains(types.TimestampKind), to.Kind == types.TimestampKind && from.Scale > to.Scale:
 		return castByKernel(at, s, to)
 	}
@@ -152,7 +86,7 @@ func exactCast(s *logical.Expr, to types.Type) *logical.Expr {
 	}
 	if result.Op == logical.OpText { // It can no longer stand for another type.
 		result = result.As(to)
-		result.Precise = to
+		result.CastTo = to
 	}
 	if result.Type.Bare() != to.Bare() || to.Zoned && !from.Zoned {
 		return retyped(result, to)
@@ -192,11 +126,7 @@ func withinRange(s *logical.Expr, from, to types.Type) *logical.Expr {
 	if _, err := strconv.ParseInt(s.Literal, 10, int(to.Bits)); err == nil {
 		return s
 	}
-	narrowed := callAs(s.At, "$narrow", to, s, logical.IntLiteral(int64(to.Bits), s.At))
-	if to.Bits == 64 {
-		return corrected(narrowed, s, "")
-	}
-	return narrowed
+	return callAs(s.At, "$narrow", to, s, logical.IntLiteral(int64(to.Bits), s.At))
 }
 
 func withinDigits(s *logical.Expr, from, to types.Type) *logical.Expr {
@@ -207,11 +137,7 @@ func withinDigits(s *logical.Expr, from, to types.Type) *logical.Expr {
 		return s
 	}
 	greatest := numberLiteral(strings.Repeat("9", int(to.Digits-to.Scale))+"."+strings.Repeat("9", int(to.Scale)), s.At)
-	checked := callAs(s.At, "$check_digits", to, callAs(s.At, "$is_within", types.Boolean, s, greatest), s)
-	if to.Digits == types.MaxDigits { // The engine's 128 bits hold some numbers of 39 digits.
-		return corrected(checked, s, "")
-	}
-	return checked
+	return callAs(s.At, "$check_digits", to, callAs(s.At, "$is_within", types.Boolean, s, greatest), s)
 }
 
 // withMemberCasts casts each member of a written struct, because NULL and [] would otherwise become integers first.

@@ -66,7 +66,7 @@ func (e *exprBinder) bind(node syntax.Expr) *logical.Expr {
 	if b, ok := node.(*bound); ok {
 		return b.value
 	}
-	s := *e.settle(e.bindNode(node))
+	s := *settle(e.bindNode(node))
 	s.Written = cmp.Or(e.statement.Written(node), s.Written)
 	if _, isCall := node.(*syntax.Call); isCall && s.Op == logical.OpColumn && s.Column.Origin.Table == nil && s.Column.Written == "" {
 		s.Column.Written = s.Label()
@@ -79,7 +79,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	switch n := node.(type) {
 
 	case *syntax.Literal:
-		if e.ExactTypes && n.Kind == syntax.Number && longInteger().MatchString(n.Text) {
+		if n.Kind == syntax.Number && longInteger().MatchString(n.Text) {
 			refuse(at, "add e0 to make it a float", "an integer with more than %d digits", types.MaxDigits)
 		}
 		if e.Postgres && n.Kind == syntax.Number {
@@ -99,7 +99,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 		}
 		return e.sessionValue(n)
 	case *syntax.Unary:
-		return unary(at, n.Op, e.signed(e.bind(n.X)))
+		return unary(at, n.Op, signed(e.bind(n.X)))
 	case *syntax.Binary:
 		return e.operator(at, n.Op, n.Left, n.Right)
 	case *syntax.Logical:
@@ -128,7 +128,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 		if text := intervalText(n); text != "" && (!n.Try || isInterval(text)) {
 			return intervalOfText(text, n.Type.Pos())
 		}
-		if n.Try && n.Type.HasLength && e.ExactTypes {
+		if n.Try && n.Type.HasLength {
 			refuse(n.Type.Pos(), "remove the length, and test len(list)", "TRY_CAST to a list with a length")
 		}
 		return e.castExpr(&syntax.Cast{At: n.At, X: withNamedRows(n.X, n.Type), Type: n.Type, Try: n.Try})
@@ -251,7 +251,7 @@ func (e *exprBinder) param(at offset, name string) *logical.Expr {
 			return parameter(name, types.Timestamp, at)
 		} else if p.Name == name {
 			typ := cmp.Or(map[string]string{"int": "int64", "float": "float64"}[p.Type], p.Type, "string")
-			return parameter(name, e.typeOfShape(plan.Shape{Field: plan.Field{Type: typ}}), at)
+			return parameter(name, typeOfShape(plan.Shape{Field: plan.Field{Type: typ}}), at)
 		}
 	}
 	fail(at, suggest(name, "parameters", known), "unknown parameter %q", name)

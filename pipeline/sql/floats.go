@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,21 +20,21 @@ func (b *binder) comparands(at offset, l, r []*logical.Expr) (_, _ []*logical.Ex
 }
 
 // comparand returns s as it is compared with other. DuckDB rounds an exact number to a REAL, so that 0.1::REAL = 0.1 is
-// true. PostgreSQL widens the REAL instead. Language 0.4 leaves this to the engine, which rounds only for a column.
+// true. PostgreSQL widens the REAL instead.
 func (b *binder) comparand(s, other *logical.Expr) *logical.Expr {
 	switch {
 	case b.Postgres && s.Type == types.Float32 && other.Type.IsExact():
 		return cast(s.At, s, types.Float64)
 	case other.Type != types.Float32:
 		return s
-	case s.Op == logical.OpText && (b.Postgres || b.ExactTypes), s.Type.IsExact() && b.roundsToReal():
+	case s.Op == logical.OpText, s.Type.IsExact() && b.roundsToReal():
 		return toFloat(adapt(s, other), types.Float32)
 	}
 	return s
 }
 
 // roundsToReal reports whether the query has DuckDB's rule for comparing a REAL with an exact number.
-func (b *binder) roundsToReal() bool { return b.ExactTypes && !b.Postgres }
+func (b *binder) roundsToReal() bool { return !b.Postgres }
 
 // toFloat converts a number. A literal stays one, so that the engine can check it against a set or a file's statistics.
 func toFloat(s *logical.Expr, to types.Type) *logical.Expr {
@@ -88,7 +87,7 @@ func (b *binder) inFloats(at offset, value *logical.Expr, list []*logical.Expr) 
 func commonFloat(list []*logical.Expr) (common types.Type) {
 	list = slices.DeleteFunc(slices.Clone(list), func(s *logical.Expr) bool { return !hasOwnType(s) })
 	for _, s := range list {
-		switch typ := cmp.Or(s.Precise, s.Type); { // Language 0.4 has widened a cast to REAL.
+		switch typ := s.Type; {
 		case !typ.IsNumber():
 			return types.Null
 		case typ.Kind == types.FloatKind && common != types.Float64:
@@ -108,5 +107,5 @@ func widenedFor(s, other *logical.Expr) *logical.Expr {
 	if err != nil || v == float64(float32(v)) {
 		return s
 	}
-	return corrected(cast(s.At, s, types.Float64), s, "this real is compared with a double that is rounded to a real")
+	return cast(s.At, s, types.Float64)
 }

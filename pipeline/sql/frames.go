@@ -67,7 +67,7 @@ func (e *exprBinder) rangeBound(key, distance syntax.Expr, subtract bool) *logic
 	if _, isText := syntax.LiteralText(distance, syntax.String); isText && value.Type.HasDate() { // as in '1 day' PRECEDING
 		distance = &syntax.Cast{At: syntax.At(at), X: distance, Type: &syntax.Type{At: syntax.At(at), Name: "interval"}}
 	}
-	limit := e.settle(e.operator(at, operator, key, distance))
+	limit := settle(e.operator(at, operator, key, distance))
 	isWrong := compare(at, wrongSide, limit, value)
 	if v, ok := intervalLiteral(distance); ok && v.Months >= 0 && v.Rest >= 0 || smallInteger(distance) > 0 {
 		return limit

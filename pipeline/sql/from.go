@@ -46,7 +46,7 @@ func (b *binder) newScan(at offset, t *logical.Table) *logical.Scan {
 	s := &logical.Scan{Table: t, At: at}
 	for i := range t.Fields {
 		f := &t.Fields[i]
-		s.Columns = append(s.Columns, &logical.Column{Hint: f.Name, Type: b.typeOf(t, f), Nullable: f.Nullable, Origin: logical.Origin{Table: t, Field: i}})
+		s.Columns = append(s.Columns, &logical.Column{Hint: f.Name, Type: FieldType(f, t.SampledShape), Nullable: f.Nullable, Origin: logical.Origin{Table: t, Field: i}})
 	}
 	return s
 }

@@ -77,7 +77,7 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	case (name == "random" || name == "uuid") && len(f.Args) == 0:
 		return e.volatile(at, name)
 	case name == "age" && len(f.Args) == 1:
-		return call(at, name, cast(at, e.now(at), types.Date), e.finite(e.bind(f.Args[0])))
+		return call(at, name, cast(at, e.now(at), types.Date), nullIfInfinite(e.bind(f.Args[0])))
 	case name == "struct_pack":
 		return e.makeStruct(f)
 	case name == "now" && len(f.Args) == 0:
@@ -100,16 +100,16 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	}
 	e.compareCall(at, f.Name, args)
 	if slices.Contains(integerArithmetic, name) {
-		args = mapAll(args, e.signed)
+		args = mapAll(args, signed)
 	}
-	if name == "date" && len(args) == 1 && logical.IsText(args[0].Type) && e.ExactTypes {
-		return e.checkedCast(args[0], types.Date)
+	if name == "date" && len(args) == 1 && logical.IsText(args[0].Type) {
+		return checkedCast(args[0], types.Date)
 	}
 	if name == "nullif" && len(args) == 2 {
 		return choose(e.comparison(at, "=", args[0], args[1]), null(args[0].Type, at), args[0])
 	}
-	if name == "to_json" && len(args) == 1 && !logical.IsText(args[0].Type) && e.ExactTypes {
-		return e.checkedCast(args[0], types.JSON)
+	if name == "to_json" && len(args) == 1 && !logical.IsText(args[0].Type) {
+		return checkedCast(args[0], types.JSON)
 	}
 	if operator := jsonOperators[name]; operator != "" && len(args) == 2 && (!e.Postgres || name == f.Name) {
 		return e.binary(at, operator, args[0], args[1])
@@ -168,11 +168,8 @@ func conditional(at offset, name string, args []*logical.Expr) *logical.Expr {
 // extreme is GREATEST or LEAST, which ignore nulls.
 func extreme(at offset, name string, list []*logical.Expr) *logical.Expr {
 	list, typ := unify(at, "GREATEST or LEAST", list...)
-	if logical.IsJSON(typ) || needsKey(typ) || typ.Kind == types.EnumKind {
+	if logical.IsJSON(typ) || needsKey(typ) || typ.Kind == types.EnumKind || typ == types.Uint(64) {
 		return call(at, name, list...)
-	}
-	if typ == types.Uint(64) {
-		return corrected(call(at, name, list...), selection(at, "$"+name, typ, list...), "")
 	}
 	checkNative(at, typ, canSort)
 	return selection(at, "$"+name, typ, list...)
@@ -187,7 +184,7 @@ func textFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	case name == "substring" && n == 3 && logical.IsPositive(args[1]) && logical.IsPositive(args[2]) && logical.IsText(args[0].Type):
 		return call(at, "$positive_substring", args...)
 	case name == "typeof" && n == 1:
-		return textLiteral(sqlTypeName(cmp.Or(args[0].Precise, declaredType(args[0]))), at)
+		return textLiteral(sqlTypeName(cmp.Or(args[0].CastTo, declaredType(args[0]))), at)
 	}
 	return nil
 }
@@ -227,7 +224,7 @@ func logarithm(at offset, name string, args []*logical.Expr) *logical.Expr {
 	unchecked := call(at, name, args...)
 	base, x := unchecked.Args[0], unchecked.Args[1]
 	divisor := callAs(at, "$check_divisor", types.Float64, call(at, name, nullWith(base, x)))
-	return corrected(call(at, "/", call(at, name, nullWith(x, base)), divisor), unchecked, "")
+	return call(at, "/", call(at, name, nullWith(x, base)), divisor)
 }
 
 // nestedFunction binds the functions that are other spellings of SQL's syntax for nested values.

@@ -45,7 +45,7 @@ func parseInterval(text string) (logical.Interval, bool) {
 	return logical.Interval{Months: int64(s.Months), Rest: rest, IsWeeks: wholeWeeks().MatchString(text)}, true
 }
 
-// intervalLiteral returns the value of n if it is an INTERVAL literal that plan version 4 can express.
+// intervalLiteral returns the value of n if it is an INTERVAL literal that a logical.Interval can hold.
 func intervalLiteral(n syntax.Expr) (logical.Interval, bool) {
 	text := intervalText(n)
 	if text == "" {

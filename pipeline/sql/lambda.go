@@ -78,7 +78,7 @@ func (e *exprBinder) reduce(list *logical.Expr, l *syntax.Lambda, initial []*log
 		}
 		return call(at, "-", part, logical.IntLiteral(1, at))
 	})
-	return applyLambda(registry.Reduce, list, params, exactCast(body, params[0].Type))
+	return applyLambda(registry.Reduce, list, params, checkedCast(body, params[0].Type))
 }
 
 // withParams returns the binder for the body of a lambda, and the columns that stand for its parameters: some elements

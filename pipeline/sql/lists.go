@@ -43,11 +43,8 @@ func onJSONText(at offset, name string, args []*logical.Expr) *logical.Expr {
 		return callAs(at, "$list_join", types.Text, args...)
 	}
 	s := overElements(at, name, args)
-	if s != nil && element == types.Float32 && len(args) == 2 {
-		return corrected(call(at, name, args...), s, "this search can miss a real")
-	}
-	if s != nil && element == types.Float32 && s.Type == types.Float64 {
-		return corrected(call(at, name, args...), s, "")
+	if s != nil && element == types.Float32 && (len(args) == 2 || s.Type == types.Float64) {
+		return call(at, name, args...)
 	}
 	return s
 }

@@ -334,10 +334,8 @@ func (l *lowerer) node(r logical.Relation, needed []*logical.Column) stream {
 				values = append(values, r.Values[i])
 			}
 		}
-		if !l.Frozen { // In release 0.4, the number of needed columns decides where a step drops the others.
-			own := logical.SetOf(r.Columns)
-			needed = slices.DeleteFunc(slices.Clone(need.List), func(c *logical.Column) bool { return own.Has[c] })
-		}
+		own := logical.SetOf(r.Columns)
+		needed = slices.DeleteFunc(slices.Clone(need.List), func(c *logical.Column) bool { return own.Has[c] })
 		return l.derive(l.lower(r.In, slices.Concat(needed, logical.ColumnsOf(values...))), need.Among(r.Columns), values)
 	case *logical.Aggregate:
 		return l.aggregate(r, need)
@@ -448,18 +446,16 @@ func (l *lowerer) unionInput(at offset, r logical.Relation, columns []*logical.C
 		values   []*logical.Expr
 	)
 	for _, c := range logical.SetOf(columns).List {
-		if l.DiffersFromComputed(c.Type) {
-			value := retyped(logical.ColumnRef(c, at), c.Type)
-			value.NeedsTree = true
+		if logical.DiffersFromComputed(c.Type) {
 			declared = append(declared, c)
-			values = append(values, value)
+			values = append(values, retyped(logical.ColumnRef(c, at), c.Type))
 		}
 	}
 	return l.project(at, l.derive(l.lower(r, columns), declared, values), columns, names)
 }
 
 func (l *lowerer) printer(names map[*logical.Column]string) logical.Printer {
-	return logical.Printer{Settings: l.Settings, Names: names}
+	return logical.Printer{Names: names}
 }
 
 // label adds to the description of the latest step.

@@ -20,11 +20,10 @@ func (l *lowerer) aggregate(r *logical.Aggregate, need *logical.ColumnSet) strea
 }
 
 // signedKeys returns a call of max for each float key, which restores the sign of -0: the step stores that key as 0.
-// It returns none for a stream, where a later 0 would change the key of a group, and for language 0.4, where subtotals
-// would turn a REAL key into a DOUBLE.
+// It returns none for a stream, where a later 0 would change the key of a group.
 func (l *lowerer) signedKeys(r *logical.Aggregate, need *logical.ColumnSet) (calls []logical.Result) {
 	for _, key := range need.Among(r.Keys) {
-		if key.Type.Kind == types.FloatKind && l.ExactTypes && !l.streaming {
+		if key.Type.Kind == types.FloatKind && !l.streaming {
 			calls = append(calls, logical.Result{Column: key, Function: "max", Args: logical.Refs(r.At, key)})
 		}
 	}

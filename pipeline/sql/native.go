@@ -109,7 +109,7 @@ func nativeHint(t types.Type) string {
 	case "binary":
 		return "write x::bytea to make text binary, or x::text for the hexadecimal text of a binary value"
 	case "interval":
-		return `write x::interval, or use @language("0.5"), in which the column has that type`
+		return "write x::interval"
 	case "array":
 		return castToList
 	}

@@ -51,7 +51,7 @@ func toJSON(s *logical.Expr) *logical.Expr {
 	case t.Kind == types.FloatKind:
 		function = "$json_of_float"
 	case t.Kind == types.TimestampKind && !t.Zoned:
-		return corrected(callAs(s.At, "$json_of_local", types.JSON, s), callAs(s.At, "$json_of_time", types.JSON, s), "")
+		return callAs(s.At, "$json_of_local", types.JSON, s)
 	case t.Zoned || t == types.Duration:
 		function = "$json_of_time"
 	case t == types.Date || logical.AreHeldAlike(t, types.Text):
@@ -70,7 +70,7 @@ func jsonOf(at offset, s *logical.Expr) *logical.Expr {
 	if logical.IsSampled(s.Type) || !logical.NeedsKernels(s.Type) {
 		return held
 	}
-	return corrected(castByKernel(at, s, types.JSON), held, "")
+	return castByKernel(at, s, types.JSON)
 }
 
 // child selects the ith part of a type by a literal. A chain of these becomes one path, which a source can read on its own.
@@ -87,7 +87,7 @@ func typedPart(s *logical.Expr, typ types.Type) *logical.Expr {
 	if typ != types.JSON {
 		return fromJSON(s, typ)
 	}
-	return corrected(callAs(s.At, "$json_or_null", typ, s), s, "a null in this place counts as a value")
+	return callAs(s.At, "$json_or_null", typ, s)
 }
 
 // member is s.name.
@@ -212,7 +212,7 @@ func jsonOperator(at offset, name string, l, r *logical.Expr) *logical.Expr {
 
 // refuseAmbiguousKey refuses the literals that are keys for PostgreSQL, but paths for DuckDB.
 func (b *binder) refuseAmbiguousKey(key *logical.Expr) {
-	if b.ExactTypes && !b.Postgres && key.Op == logical.OpText && (key.Literal == "" || key.Literal[0] == '"') {
+	if !b.Postgres && key.Op == logical.OpText && (key.Literal == "" || key.Literal[0] == '"') {
 		refuse(key.At, "write a path, such as '$' or '$.\"a b\"', or select a key with x['…']", "a key that is empty or begins with a quote")
 	}
 }
@@ -226,7 +226,7 @@ func jsonExtract(at offset, s, key *logical.Expr) *logical.Expr {
 		return jsonChild(at, s, key)
 	}
 	if key.Op != logical.OpText || strings.HasPrefix(key.Literal, "/") {
-		return corrected(call(at, "json_extract", s.As(types.JSON), key.As(types.Text)), jsonChild(at, s, key), "")
+		return call(at, "json_extract", s.As(types.JSON), key.As(types.Text))
 	}
 	path, err := registry.ParseJSONPath(key.Literal)
 	if err != nil {

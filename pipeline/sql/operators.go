@@ -37,17 +37,9 @@ func (e *exprBinder) shiftByMonths(at offset, sign string, t *logical.Expr, v co
 }
 
 // signed gives an operand of arithmetic a type that holds all its values, and negative ones.
-func (e *exprBinder) signed(s *logical.Expr) *logical.Expr {
-	if e.ExactTypes && s.Type == types.Uint(64) {
+func signed(s *logical.Expr) *logical.Expr {
+	if s.Type == types.Uint(64) {
 		return cast(s.At, s, types.Int(128))
-	}
-	return s
-}
-
-// asInteger restores the type of a cast to HUGEINT, which is a decimal in language 0.4.
-func asInteger(s *logical.Expr) *logical.Expr {
-	if s.Precise == types.Int(128) {
-		return s.As(s.Precise)
 	}
 	return s
 }
@@ -89,21 +81,20 @@ func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical
 	case "||":
 		return concatenation(at, l, r)
 	case "+", "-", "*", "%", "^":
-		if e.ExactTypes && l.Type.IsNumber() && r.Type.IsNumber() && logical.HasFloat([]*logical.Expr{l, r}) {
+		if l.Type.IsNumber() && r.Type.IsNumber() && logical.HasFloat([]*logical.Expr{l, r}) {
 			l, r = asFloat(l), asFloat(r)
 		}
 		if !e.Postgres && l.Type == types.Time && r.Op == logical.OpText && isInterval(r.Literal) { // PostgreSQL reads a time of day.
 			r = intervalOfText(r.Literal, r.At)
 		}
-		return arithmetic(at, name, e.signed(l), e.signed(r))
+		return arithmetic(at, name, signed(l), signed(r))
 	case "/", "//":
-		l, r = asInteger(l), asInteger(r)
 		if e.Postgres && (l.Type.IsNumber() || r.Type.IsNumber()) {
 			l, r = adapt(l, r), adapt(r, l)
 		}
 		session, ok := e.catalog.(Session)
 		if areIntegers(l, r) && (name == "//" || ok && session.DividesIntegers()) {
-			return call(at, "div", e.signed(l), e.signed(r))
+			return call(at, "div", signed(l), signed(r))
 		}
 		e.differsIf(areIntegers(l, r), integerDivision, at)
 		return arithmetic(at, "/", l, e.postgresDivisor(r))
@@ -123,9 +114,9 @@ func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical
 		e.refuseAmbiguousKey(r)
 		return jsonExtract(at, l, r)
 	case "->>":
-		return jsonText(e.chooseForm(e.binary(at, "->", l, r)))
+		return jsonText(e.binary(at, "->", l, r))
 	}
-	return callOperator(at, name, e.signed(l), e.signed(r))
+	return callOperator(at, name, signed(l), signed(r))
 }
 
 func concatenation(at offset, l, r *logical.Expr) *logical.Expr {

@@ -114,16 +114,13 @@ func postgresJSON(s *logical.Expr) *logical.Expr {
 
 // postgresCast binds the casts that have another result under Settings.Postgres. It returns nil for any other cast.
 func (e *exprBinder) postgresCast(n *syntax.Cast, s *logical.Expr, to types.Type) *logical.Expr {
-	if e.Postgres && s.Precise == types.Float32 { // Language 0.4 has widened it.
-		s = s.As(s.Precise)
-	}
 	parse := func(s *logical.Expr) *logical.Expr { return callAs(s.At, registry.PostgresCast, to, s) }
 	hasOwnParser := to == types.Boolean || to == types.Time || to.Kind == types.TimestampKind
 	switch {
 	case !e.Postgres || s.Type == types.Null:
 		return nil
 	case to == types.Text:
-		return withinLength(e.checkedCast(postgresText(s), to), n.Type)
+		return withinLength(checkedCast(postgresText(s), to), n.Type)
 	case to.Kind == types.ListKind && len(n.Type.Of[0].Modifiers) > 0 && to.Element() == types.Text:
 		refuse(n.Type.Pos(), "cast to text[]", "a list of texts with a length")
 	case to.Bare() == types.List(types.Text) && s.Type.Kind == types.ListKind && s.Type.Contains(types.FloatKind, types.IntervalKind, types.StructKind):
@@ -131,7 +128,7 @@ func (e *exprBinder) postgresCast(n *syntax.Cast, s *logical.Expr, to types.Type
 	case to == types.Int64 && isSmallInteger(s):
 		return retyped(s, to)
 	case to == types.Int64 && s.Op == logical.OpText && !n.Try: // It would become a number, which is as narrow as its value.
-		return retyped(e.checkedCast(s, to), to)
+		return retyped(checkedCast(s, to), to)
 	case s.Op == logical.OpText && to.Kind == types.TimestampKind && !hasNanoseconds().MatchString(s.Literal): // It stays visible to the optimizer.
 		return nil
 	case s.Type == types.Text && hasOwnParser, s.Type.Kind == types.FloatKind && to.Kind == types.DecimalKind:

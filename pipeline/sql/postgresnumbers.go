@@ -81,7 +81,7 @@ func isSmallInteger(s *logical.Expr) bool {
 	switch {
 	case s.Type.Kind != types.IntegerKind:
 		return false
-	case s.Type.Bits <= 32, s.Precise.Kind == types.IntegerKind && s.Precise.Bits <= 32, s.Op == logical.OpNull, slices.Contains(smallResults, s.Function()):
+	case s.Type.Bits <= 32, s.Op == logical.OpNull, slices.Contains(smallResults, s.Function()):
 		return true
 	case s.Op == logical.OpNumber:
 		return tooLong == nil
@@ -103,7 +103,7 @@ func (b *binder) asPostgresColumns(values, written []*logical.Expr) []*logical.E
 	values = slices.Clone(values)
 	for i, s := range values {
 		if s.Type == types.Int64 && s.Op != logical.OpNull && isSmallInteger(written[i]) {
-			values[i] = exactCast(s, types.Int(32))
+			values[i] = checkedCast(s, types.Int(32))
 		}
 	}
 	return values

@@ -16,7 +16,6 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/infer"
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
@@ -31,7 +30,6 @@ type database struct {
 	duckdb     *duckdb.Session
 	statistics func() logical.Statistics // see compile.Query
 	cluster    *taskstest.Cluster        // if set, queries run as tasks
-	language   lang.Version
 	disabled   []rules.Rule
 }
 
@@ -131,7 +129,6 @@ func (d *database) compare(t *testing.T, query string, want [][]*string) {
 	t.Helper()
 	got, err := run(t, d.dir, query, func(q *compile.Query, o *local.Options) {
 		q.Statistics = d.statistics
-		q.Language = d.language
 		q.DisabledRules = d.disabled
 		if d.cluster != nil {
 			o.RunSlice = d.cluster.RunSlice
@@ -151,11 +148,6 @@ func (d *database) compare(t *testing.T, query string, want [][]*string) {
 }
 
 func TestQueriesGiveTheRowsOfDuckDB(t *testing.T) {
-	t.Run("no language", func(t *testing.T) { compareTestdata(t, lang.Version{}) })
-	t.Run("newest language", func(t *testing.T) { compareTestdata(t, lang.NewestVersion()) })
-}
-
-func compareTestdata(t *testing.T, language lang.Version) {
 	data, err1 := filepath.Abs("testdata")
 	files, err2 := filepath.Glob("testdata/*.sql")
 	if err := errors.Join(err1, err2); err != nil {
@@ -167,7 +159,6 @@ func compareTestdata(t *testing.T, language lang.Version) {
 		"carts":  "FROM " + duckdb.Quote(data+"/carts.jsonl"),
 		"times":  "FROM " + duckdb.Quote(data+"/times.csv"),
 	})
-	d.language = language
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			for _, query := range queriesIn(t, filepath.Base(file)) {

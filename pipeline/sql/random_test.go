@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/tasks/taskstest"
@@ -197,11 +196,11 @@ func TestRandomQueries(t *testing.T) {
 			d.cluster = &taskstest.Cluster{Workers: 3, Tasks: 4, FailureRate: 0.02, Seed: seed}
 		}
 		if want, err := d.duckdb.Query(query); err == nil { // DuckDB does not support every kind of correlation.
-			d.language, d.disabled = lang.Version{}, nil
+			d.disabled = nil
 			d.compare(t, query, want.Rows)
 			rule := rules.All()[g.IntN(len(rules.All()))]
-			d.language, d.disabled, d.cluster = lang.NewestVersion(), []rules.Rule{rule}, nil
-			d.compare(t, fmt.Sprintf("/* in the newest language, without %q */ %s", rule, query), want.Rows)
+			d.disabled, d.cluster = []rules.Rule{rule}, nil
+			d.compare(t, fmt.Sprintf("/* without %q */ %s", rule, query), want.Rows)
 			compared++
 		}
 	}

@@ -70,17 +70,13 @@ func (e *exprBinder) inList(at offset, tested syntax.Expr, items []syntax.Expr) 
 // inValues is IN with values. If the tested value is a literal, the literals of the list take their type from the other
 // elements, so that '01' IN (5, '1') is true.
 func (b *binder) inValues(at offset, value *logical.Expr, list []*logical.Expr) *logical.Expr {
-	pairs := in(at, value, list)
 	if floats := b.inFloats(at, value, list); floats != nil {
-		return corrected(floats, pairs, "")
+		return floats
 	}
-	if value.Op != logical.OpText || !slices.ContainsFunc(list, func(s *logical.Expr) bool { return s.Op == logical.OpText }) {
-		return pairs
+	if value.Op == logical.OpText && slices.ContainsFunc(list, func(s *logical.Expr) bool { return s.Op == logical.OpText }) {
+		list = adaptAll(list)
 	}
-	if adapted := adaptAll(list); !slices.Equal(adapted, list) {
-		return corrected(in(at, value, adapted), pairs, "the literals of this IN are compared as text")
-	}
-	return pairs
+	return in(at, value, list)
 }
 
 // in is IN with a list. The engine looks up the constants in a set.

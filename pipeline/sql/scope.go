@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/spell"
-	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -14,8 +13,6 @@ import (
 // binder holds what the whole query shares.
 type binder struct {
 	logical.Settings
-	// hidden lists the kinds of types that columns do not get, because they did not have them in release 0.4.
-	hidden    []types.Kind
 	statement *syntax.Query
 	aliases   map[aliasUse]*logical.Expr
 	catalog   Catalog

@@ -240,14 +240,14 @@ func (e *exprBinder) sortValue(n syntax.Expr, targets []target) *logical.Expr {
 }
 
 // prefersInput reports whether a name in ORDER BY means a column of the input, although a cast of it has the same name in the
-// result. That is so in DuckDB, but not in PostgreSQL or in language 0.4.
+// result. That is so in DuckDB, but not in PostgreSQL.
 func (e *exprBinder) prefersInput(at offset, name syntax.Ident) bool {
 	isCastOfIt := func(t *syntax.Target) bool {
 		_, isCast := t.Value.(*syntax.Cast)
 		return isCast && t.Alias == "" && strings.EqualFold(e.defaultName(t.Value), name.Name)
 	}
 	isAlias := func(t *syntax.Target) bool { return strings.EqualFold(t.Alias, name.Name) }
-	return e.ExactTypes && !e.Postgres && !e.stmt.Distinct && e.stmt.GroupBy == nil && !e.stmt.GroupAll &&
+	return !e.Postgres && !e.stmt.Distinct && e.stmt.GroupBy == nil && !e.stmt.GroupAll &&
 		slices.ContainsFunc(e.stmt.Targets, isCastOfIt) && !slices.ContainsFunc(e.stmt.Targets, isAlias) && e.scope.find(at, "", name.Spelling) != nil
 }
 

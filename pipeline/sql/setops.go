@@ -86,9 +86,6 @@ func (b *binder) setOperation(s *syntax.SetOperation, outer *scope, with *withQu
 	if recursion != nil {
 		return b.withPostgresWidths(at, recursion.result(at, right), left)
 	}
-	if !b.ExactTypes {
-		ignoreSigns(rows[0], rows[1])
-	}
 	if s.Op != "union" { // Each row records which side it comes from.
 		rows[0], rows[1] = append(rows[0], logical.IntLiteral(0, at)), append(rows[1], logical.IntLiteral(1, at))
 	}

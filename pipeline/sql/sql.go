@@ -12,8 +12,7 @@
 //     and computes repeated parts once.
 //   - Lowering (lower.go) names the columns, and prints each relation as one or more steps.
 //
-// Every expression is a tree of calls of package registry, over the types of package types. A plan stores that tree, or the
-// text of plan version 4 for a pipeline that release 0.4 may have run (logical.Printer, language.go).
+// Every expression is a tree of calls of package registry, over the types of package types. A plan stores that tree.
 package sql
 
 import (
@@ -23,7 +22,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -106,7 +104,7 @@ const (
 // Errors: *Error, or an error of the catalog.
 func Translate(text, name string, catalog Catalog, disabled ...rules.Rule) (steps []Step, err error) {
 	err = withBoundQuery(text, catalog, func(b *binder, q query) {
-		q = b.describeToServer(b.withDeclaredTypes(q))
+		q = b.describeToServer(withDeclaredTypes(q))
 		checkSize(0, q.rel)
 		o := rules.New(expand, disabled)
 		steps = lower(query{rel: o.Optimize(q.rel), outputs: q.outputs}, name, o, b.Settings)
@@ -121,12 +119,9 @@ func withBoundQuery(text string, catalog Catalog, use func(*binder, query)) erro
 		return withWidth(err, text)
 	}
 	b := newBinder(text, stmt, catalog)
-	q, err := b.bindInLanguage(stmt)
+	q, err := b.bindStatement(stmt)
 	if err != nil {
 		return withWidth(err, text)
-	}
-	if b.hidden != nil {
-		b.warnOfHiddenTypes(q.rel)
 	}
 	return withWidth(attempt(func() { use(b, q) }), text)
 }
@@ -149,9 +144,7 @@ func (b *binder) reset() {
 	b.aliases = map[aliasUse]*logical.Expr{}
 }
 
-func (b *binder) bindStatement(stmt *syntax.Query, hidden []types.Kind) (q query, err error) {
-	b.hidden = hidden
-	clear(b.repeated)
+func (b *binder) bindStatement(stmt *syntax.Query) (q query, err error) {
 	bind := func() {
 		b.reset()
 		q = b.query(stmt, nil, nil)

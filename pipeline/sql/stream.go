@@ -40,7 +40,13 @@ func (b *binder) timeWindows(f *syntax.Call, with *withQuery) (query, string) {
 	if at.Op != logical.OpColumn || !at.Type.HasDate() {
 		fail(at.At, "compute a timestamp in a WITH query, and use that query as the table", "the time of a window must be a timestamp column, not %s", typeName(at.Type))
 	}
-	w := &logical.TimeWindows{In: q.rel, Function: f.Name, Time: at.Column, Start: &logical.Column{Hint: plan.WindowStart, Type: types.Timestamp}, End: &logical.Column{Hint: plan.WindowEnd, Type: types.Timestamp}, At: f.Pos()}
+	bound := types.Timestamp
+	if at.Type.Zoned {
+		bound = types.TimestampTZ
+	}
+	w := &logical.TimeWindows{In: q.rel, Function: f.Name, Time: at.Column, At: f.Pos()}
+	w.Start = &logical.Column{Hint: plan.WindowStart, Type: bound}
+	w.End = &logical.Column{Hint: plan.WindowEnd, Type: bound}
 	for _, length := range args[2:] {
 		w.Lengths = append(w.Lengths, windowLength(length, hint))
 	}

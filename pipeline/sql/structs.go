@@ -101,7 +101,7 @@ func (e *exprBinder) bindKey(n syntax.Expr) *logical.Expr {
 	for i, value := range rowValues(n) {
 		members = append(members, target{"f" + strconv.Itoa(i+1), e.bindKey(value)})
 	}
-	return e.settle(structOfTargets(n.Pos(), members))
+	return settle(structOfTargets(n.Pos(), members))
 }
 
 // withNamedRows gives the rows in the operand of a cast the names of the struct to which they are cast.

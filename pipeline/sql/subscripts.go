@@ -9,42 +9,17 @@ import (
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
-// A list counts from 1, and JSON from 0. This file keeps a sample or a language version from silently deciding which
-// of them x[n] means.
-
-var inferredJSON = &Difference{
-	Message: "this value may be JSON only because its sampled values have no common type; JSON counts from 0, but a list from 1",
-	Hint:    "write x->n to count from 0, cast the value to a list type to count from 1, or declare the column in the source's types=",
-}
+// A list counts from 1, and JSON from 0. This file keeps a sample from silently deciding which of them x[n] means.
 
 // checkSubscript checks whole[key]. written is the syntax of whole.
 func (b *binder) checkSubscript(at offset, written syntax.Expr, whole, key *logical.Expr) {
-	if !logical.IsInteger(key.Type) || b.warnOfOtherVersion(at, whole) {
+	if !logical.IsInteger(key.Type) || whole.Type != types.JSON || !isPath(written) {
 		return
 	}
-	if whole.Type != types.JSON || !isPath(written) || !slices.ContainsFunc(logical.ColumnsOf(whole), b.mayHaveInferredJSON) {
-		return
+	if slices.ContainsFunc(logical.ColumnsOf(whole), b.mayHaveInferredJSON) {
+		fail(at, "write x->n to count from 0, cast the value to a list type to count from 1, or declare the column in the source's types=",
+			"this value may be JSON only because its sampled values have no common type; JSON counts from 0, but a list from 1")
 	}
-	if b.ExactTypes {
-		fail(at, inferredJSON.Hint, "%s", inferredJSON.Message)
-	}
-	b.differsIf(true, inferredJSON, at)
-}
-
-// warnOfOtherVersion reports whether it has warned that another version counts the elements differently.
-func (b *binder) warnOfOtherVersion(at offset, whole *logical.Expr) (warned bool) {
-	isList := logical.IsSampled(whole.Type)
-	if !isList && whole.Type != types.JSON {
-		return false
-	}
-	for _, c := range logical.ColumnsOf(whole) {
-		if t := c.Origin.Table; t != nil && t.SubscriptWarning != nil {
-			message := t.SubscriptWarning(t.Fields[c.Origin.Field].Name, isList)
-			b.differsIf(message != "", &Difference{Message: message, Hint: `write x->n to count from 0, or @language("0.5") to count from 1`}, at)
-			warned = warned || message != ""
-		}
-	}
-	return warned
 }
 
 // isPath reports whether n only selects parts of a column. A cast or -> would say that the user means JSON.

@@ -102,7 +102,7 @@ func (e *exprBinder) starColumns(n *syntax.Star) (targets []target) {
 func (e *exprBinder) members(of syntax.Expr) (targets []target) {
 	whole := e.bind(of)
 	for _, name := range memberNames(whole.Type) {
-		targets = append(targets, target{name, e.settle(member(of.Pos(), whole, name))})
+		targets = append(targets, target{name, settle(member(of.Pos(), whole, name))})
 	}
 	if targets == nil {
 		fail(of.Pos(), "use a table or a struct", "a value of type %s has no known members", typeName(whole.Type))
@@ -113,7 +113,7 @@ func (e *exprBinder) members(of syntax.Expr) (targets []target) {
 		return ok && len(ref.Path) > 1
 	}
 	if logical.IsSampled(whole.Type) && !slices.ContainsFunc(e.stmt.GroupBy, isPath) {
-		targets[0].value = e.settle(rejectOtherMembers(whole, targets[0].value))
+		targets[0].value = settle(rejectOtherMembers(whole, targets[0].value))
 	}
 	return targets
 }

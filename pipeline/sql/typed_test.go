@@ -50,7 +50,7 @@ func TestPercentilesOfTimes(t *testing.T) {
 	const query = `SELECT median(d)::text AS a, quantile_cont(t, 1)::text AS b, quantile_cont(t, 0.25)::text AS c,
 		(percentile_cont(0.25) WITHIN GROUP (ORDER BY i DESC))::text AS d, median(d) FILTER (false) IS NULL AS e
 		FROM (SELECT DATE '2024-01-01' + n::int AS d, TIME '09:00' + to_hours(n) AS t, to_days(n) AS i FROM t)`
-	dsl := "@language(\"0.5\")\nFeature: Percentiles\n\n" + pipelineOf(`"file://n.csv"`, sqlStep("q", query))
+	dsl := "Feature: Percentiles\n\n" + pipelineOf(`"file://n.csv"`, sqlStep("q", query))
 	r := compileWithData(t, dsl, "n.csv", "n\n3\n0\n")
 	if text := r.Diags.Render(); text != "" {
 		t.Fatal(text)
@@ -66,7 +66,7 @@ func TestPercentilesOfTimes(t *testing.T) {
 func TestPartsOfAnInfiniteConstantAreNull(t *testing.T) {
 	const query = `SELECT last_day(TRY_CAST('-infinity' AS TIMESTAMP)) IS NULL AS a, year(('inf' || 'inity')::date) IS NULL AS b,
 		month(DATE 'infinity') IS NULL AS c, year(TRY_CAST('2024-02-29' AS DATE)) AS d FROM t`
-	r := compileWithData(t, "@language(\"0.5\")\nFeature: Infinity\n\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n3\n")
+	r := compileWithData(t, "Feature: Infinity\n\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n3\n")
 	if text := r.Diags.Render(); text != "" {
 		t.Fatal(text)
 	}
@@ -206,7 +206,7 @@ func TestTextIsInfiniteOnlyInTheNewestLanguage(t *testing.T) {
 func TestComputedRealIsComparedLikeAColumn(t *testing.T) {
 	const query = "SELECT r = 0.1 AS a, (n / 10.0)::real = 0.1 AS b, 0.1::real = 0.1 AS c, r IN (SELECT 0.1) AS d FROM (SELECT n, (n / 10.0)::real AS r FROM t)"
 	for dialect, want := range map[string]string{"duckdb": "true,true,true,true", "postgres": "false,false,false,false"} {
-		settings := "@language(\"0.5\")\n@dialect(" + dialect + ")\n"
+		settings := "@dialect(" + dialect + ")\n"
 		r := compileWithData(t, settings+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n1\n")
 		if r.Diags.HasErrors() {
 			t.Fatal(r.Diags.Render())
@@ -222,7 +222,7 @@ func TestComputedRealIsComparedLikeAColumn(t *testing.T) {
 
 func TestListOfFloatsGivesItsTypeToExactNumbers(t *testing.T) {
 	const query = "SELECT r IN (0.1, 2::real) AS a, r IN (0.1, 2::real, 3e0) AS b, r IN (0.1, 2::double) AS c FROM (SELECT (n / 10)::real AS r FROM t)"
-	r := compileWithData(t, "@language(\"0.5\")\n"+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n1\n20\n")
+	r := compileWithData(t, ""+pipelineOf(`"file://n.csv"`, sqlStep("q", query)), "n.csv", "n\n1\n20\n")
 	if r.Diags.HasErrors() {
 		t.Fatal(r.Diags.Render())
 	}

@@ -38,8 +38,8 @@ func (x *expansion) add(b *binder, list *logical.Expr) *logical.Column {
 	if i := slices.IndexFunc(x.lists, list.Equal); i >= 0 {
 		return x.elements[i]
 	}
-	element := &logical.Column{Hint: "element", Type: b.settle(fromJSON(zero(types.JSON, list.At), logical.ElementOf(list.Type))).Type, Nullable: true}
-	if element.Type == types.JSON && list.Type.Kind == types.ListKind && list.Function() != registry.Cast && !b.Frozen { // The cast is that of json_array_elements.
+	element := &logical.Column{Hint: "element", Type: settle(fromJSON(zero(types.JSON, list.At), logical.ElementOf(list.Type))).Type, Nullable: true}
+	if element.Type == types.JSON && list.Type.Kind == types.ListKind && list.Function() != registry.Cast { // The cast is that of json_array_elements.
 		x.nullJSON = append(x.nullJSON, element)
 	}
 	x.lists, x.elements = append(x.lists, list), append(x.elements, element)

@@ -155,7 +155,7 @@ func (e *exprBinder) positional(at offset, name string, args []*logical.Expr) *c
 	case n == 2 && (isShift || name == "nth_value"):
 		c.typ, args[1] = logical.OrInt(args[0].Type), wholeNumber(name, args[1])
 	case n == 3 && isShift:
-		values, typ := unify(at, name, e.signed(args[0]), e.signed(args[2])) // The engine merges integers in a signed type.
+		values, typ := unify(at, name, signed(args[0]), signed(args[2])) // The engine merges integers in a signed type.
 		c.typ, args = logical.OrInt(typ), []*logical.Expr{values[0], wholeNumber(name, args[1]), values[1]}
 	default:
 		fail(at, seeManual, "wrong number of arguments for %s", name)

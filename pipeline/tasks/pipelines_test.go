@@ -281,7 +281,7 @@ func TestUnsplittable(t *testing.T) {
 
 func TestSamples(t *testing.T) {
 	dir := writeData(t)
-	const language = "@language(\"0.5\")\nFeature: Samples\n\n"
+	const language = "Feature: Samples\n\n"
 	for name, dsl := range map[string]string{
 		"of text files":     pipeline(orders, `@step("sample", fraction=0.1, seed=3)`),
 		"of Parquet files":  pipeline(days, `@step("filter", where="amount > 50")`, `@step("sample", n=300)`, `@step("derive", x="100 % (amount % 9)")`),

@@ -130,7 +130,7 @@ func TestSkewedKeys(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			c := skewedCases[seed%uint64(len(skewedCases))](r)
-			dir, dsl := writeSkewedData(t, r), "@language(\"0.5\")\nFeature: Skew\n\nScenario: Skew\n\n"+pipeline(c.blocks...)
+			dir, dsl := writeSkewedData(t, r), "Feature: Skew\n\nScenario: Skew\n\n"+pipeline(c.blocks...)
 			t.Log(dsl)
 			p := compileIn(t, dir, dsl)
 			want := run(t, p, dir, stock.Program(), nil, 1<<30)

@@ -196,7 +196,7 @@ type Column struct {
 	// For text that is not compared by its bytes, it is NativeCollated or NativeSorted and the name of the collation.
 	Native string `json:"native,omitempty"`
 	// Declared is the column's full type, as DESCRIBE prints it: for example SMALLINT, UUID or STRUCT(id INTEGER, day
-	// DATE)[]. From language version 0.5, it replaces the Type and Layout of a source's column. It may be empty.
+	// DATE)[]. It replaces the Type and Layout of a source's column. It may be empty.
 	Declared string `json:"declared,omitempty"`
 	// Precision says how finely a captured table stores a number or a time, or an array of them. It is the number of
 	// digits after the decimal point, the last field of an interval without seconds, such as "month", or one of the
@@ -285,7 +285,7 @@ type Facts struct {
 	// TimeRanges is true if the connector uses Endpoint.Range. A source may then omit the rows outside it. A sink accepts
 	// mode=overwrite and time=, with which each publication replaces exactly the rows inside it.
 	TimeRanges bool `json:"time_ranges,omitempty"`
-	// BindsParams is true if this source cannot run without Endpoint.Params, which requires plan version 5.
+	// BindsParams is true if this source cannot run without Endpoint.Params.
 	BindsParams bool `json:"binds_params,omitempty"`
 	// Namespace and Name identify the dataset according to the OpenLineage naming conventions.
 	Namespace string `json:"namespace,omitempty"`

@@ -14,7 +14,7 @@ import (
 // Stager is a Sink to which many processes write before a batch run commits. It is used for an endpoint whose
 // Facts.Staging is set. Streams use Publish.
 //
-// In language version 0.4, the cluster keeps a copy of the rows. If Stage or Commit fails, Publish then receives that copy
+// For some stored plans, the cluster keeps a copy of the rows. If Stage or Commit fails, Publish then receives that copy
 // with the same id, and must add nothing that Commit has published. Abort follows, and must keep what either has published.
 //
 // id identifies the publication. It is the same in all processes and attempts of a run. A process may be killed at

@@ -19,7 +19,7 @@ func CheckQueryParams(t *testing.T, uri, hexOf string) {
 	t.Helper()
 	run := func(query string, params map[string]string) (string, error) {
 		dir := t.TempDir()
-		_, err := RunWith(t, dir, `@language("0.5") @param("text") @param("n", type=int, default=-5) @param("x", type=float, default=0.1)
+		_, err := RunWith(t, dir, `@param("text") @param("n", type=int, default=-5) @param("x", type=float, default=0.1)
 @param("yes", type=bool, default=true) @param("at", type=time, default="2026-03-02T01:02:03.000004+02:00")
 Scenario: Parameters
 

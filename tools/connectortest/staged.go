@@ -12,7 +12,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -134,19 +133,25 @@ func (s *StagedRuns) call(ctx context.Context, operation string, rate float64, d
 	return err
 }
 
-// Compile compiles a pipeline for a cluster that runs tasks, and checks that its sinks are staged.
-func (s *StagedRuns) Compile(dir, dsl string) *plan.Plan {
+// Compile compiles a pipeline, and checks that its sinks are staged. With keepsCopy, they get plan.Staging.KeepsCopy,
+// which only stored plans have.
+func (s *StagedRuns) Compile(dir, dsl string, keepsCopy bool) *plan.Plan {
 	s.t.Helper()
-	ctx := compile.WithTaskCheck(s.t.Context(), func(context.Context) (bool, error) { return true, nil })
-	r, err := compile.Source(ctx, dir, "t.dsl", []byte(dsl))
+	r, err := compile.Source(s.t.Context(), dir, "t.dsl", []byte(dsl))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	if r.Diags.HasErrors() {
 		s.t.Fatal(r.Diags.Render())
 	}
-	if slices.ContainsFunc(r.Plans[0].Blocks, func(b plan.Block) bool { return b.Kind == plan.KindSink && !b.IsStaged() }) {
-		s.t.Fatalf("a sink is not staged:\n%s", dsl)
+	for _, b := range r.Plans[0].Blocks {
+		if b.Kind != plan.KindSink {
+			continue
+		}
+		if !b.IsStaged() {
+			s.t.Fatalf("a sink is not staged:\n%s", dsl)
+		}
+		b.Connector.Staging.KeepsCopy = keepsCopy
 	}
 	return r.Plans[0]
 }

@@ -28,7 +28,7 @@ var differences = []difference{
 	// aggregate
 	{expressions, "the run fails and publishes nothing", ""},
 	{expressions, "If the argument of any other aggregate overflows, the row is rejected and excluded from all results of its group.", ""},
-	{reference, "that row is omitted, unless the pipeline has `@nulls(sql)`: then its counts are 0 and its other results are null", ""},
+	{reference, "its counts are 0 and its other results are null, but `@nulls(reject)` omits that row", ""},
 	{language, "`list(x)` returns an empty list if there are no values", ""},
 	{language, "`corr` is null, not NaN, if one side has only one value", ""},
 	// orderBy

@@ -116,7 +116,9 @@ func newTrial(seed uint64, c *shrinkState) *trial {
 		t.mode = pick(d, modes()...)
 	}
 	if d, ok := d.part(); ok && d.oneIn(2) {
-		t.sqlNulls, t.blocks = true, []string{"@nulls(sql)\nScenario: trial"}
+		t.sqlNulls = true
+	} else {
+		t.blocks = []string{"@nulls(reject)\nScenario: trial"}
 	}
 	s := t.source(d.fork(), "main", nil, d.oneIn(15))
 	for i, d := range d.parts(1, 4) {

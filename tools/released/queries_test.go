@@ -13,7 +13,6 @@ import (
 
 	"github.com/runink/runink/tools/e2e/processes"
 	"github.com/runink/runink/tools/operator"
-	"github.com/runink/runink/tools/released"
 	"github.com/runink/runink/tools/testenv"
 )
 
@@ -37,17 +36,16 @@ type querySite struct {
 	dir string
 }
 
-func newQuerySite(t *testing.T, release string) *querySite {
+func newQuerySite(t *testing.T) *querySite {
 	t.Helper()
 	testenv.Needs(t, testenv.Time)
-	server, serverErr := processes.Build(t.Context(), release, false)
 	cli, err := processes.Build(t.Context(), "", false)
-	if serverErr != nil || err != nil {
-		t.Fatal(serverErr, err)
+	if err != nil {
+		t.Fatal(err)
 	}
 	state := t.TempDir()
 	s := &querySite{t, &operator.CLI{Bin: string(cli), Config: filepath.Join(state, "operator", "config.json")}, t.TempDir()}
-	startDev(t, (&operator.CLI{Bin: string(server)}).Cmd(t.Context(), "dev", "--keep", state, "--timeout", "3m"))
+	startDev(t, (&operator.CLI{Bin: string(cli)}).Cmd(t.Context(), "dev", "--keep", state, "--timeout", "3m"))
 	s.file("sales.csv", "day,shop,price\n2024-05-01,a,3\n2024-05-01,a,0\n2024-05-02,b,-5\n")
 	s.expect("", "herd", "put", "shop")
 	return s
@@ -96,37 +94,9 @@ func (s *querySite) expect(pattern string, args ...string) string {
 	return out
 }
 
-// Sites upgrade the CLI first, so it must compile plans that the previous release runs.
-//
-//test:covers cmd/runink pipeline/compile pipeline/sql internal/plan
-func TestQueriesOnThePreviousRelease(t *testing.T) {
-	s := newQuerySite(t, released.Newest())
-	file := s.file("totals.dsl", `@schedule("0 3 * * *")`+"\n"+queryPipeline)
-	bundle := filepath.Join(s.dir, "totals.bundle")
-	s.expect(`"version": *4`, "plan", file, "-o", "json")
-	s.expect("succeeded", "run", file, "--wait")
-	s.expect("runs at", "schedule", "add", file)
-	s.expect("sha256", "build", file, "--plan-version=4", "--out", bundle)
-	s.expect("succeeded", "run", bundle, "--wait")
-	s.expect("n\n-4\n", "sql", "SELECT sum(nullif(price, 0) * 2) AS n FROM sales", "--dir", s.dir, "--herd", "shop")
-
-	file = s.file("new.dsl", strings.Replace(queryPipeline, "upper(shop)", "shop::uuid::text", 1))
-	for _, args := range [][]string{
-		{"run", file},
-		{"plan", file},
-		{"schedule", "add", file},
-		{"check", file, "--plan-version=4"},
-		{"sql", "SELECT shop::uuid FROM sales", "--dir", s.dir, "--herd", "shop"},
-	} {
-		if _, err := s.cli.Run(s.t.Context(), args...); err == nil || !strings.Contains(err.Error(), "needs plan version 5, but the cluster runs only version 4") {
-			t.Errorf("%q: got %v, want an error about the plan version", args, err)
-		}
-	}
-}
-
 //test:covers cmd/runink internal/overview internal/data controlplane/governance controlplane/services/catalog
 func TestAQueryAppearsAsOneStep(t *testing.T) {
-	s := newQuerySite(t, "")
+	s := newQuerySite(t)
 	const rule = `@quality("sql", query="SELECT min(price) / 2 FROM sales", mustBeLessThan=0)`
 	file := s.file("totals.dsl", strings.Replace(queryPipeline, "fail)", "fail) "+rule, 1))
 	shown := s.expect(`(?s)\ntotals +3 +1 .*passed +-2.5 `, "run", file, "--wait", "--usage")

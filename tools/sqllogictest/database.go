@@ -17,7 +17,6 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/infer"
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/tools/duckdb"
 )
@@ -160,7 +159,7 @@ func (d *database) answerInArrow(ctx context.Context, text string) (table, error
 // write runs a query, whose result goes to the file out.
 func (d *database) write(ctx context.Context, text, out string) error {
 	var exportErr error
-	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, IntegerDivision: d.integerDivision, Language: lang.NewestVersion()}
+	q := &compile.Query{File: "query", Text: text, Sink: "file://" + out, IntegerDivision: d.integerDivision}
 	q.Table = func(name string) string {
 		file, err := d.export(name)
 		exportErr = errors.Join(exportErr, err)

@@ -86,7 +86,8 @@ pipeline with --dsl.`,
 	if cluster != nil {
 		fl.StringVar(&f.herd, "herd", "", "run on the cluster, in this herd")
 	}
-	fl.StringVar(&f.language, "language", "", "the language version, as in @language: "+strings.Join(lang.VersionNames(), " or ")+" (default: the oldest)")
+	fl.StringVar(&f.language, "language", "", "has no effect")
+	fl.Lookup("language").Hidden = true
 	fl.StringVar(&f.dialect, "dialect", "", "whose result to return where the databases differ, as in @dialect: duckdb (the default) or postgres")
 	fl.BoolVar(&f.dsl, "dsl", false, "print the equivalent pipeline instead of running the query")
 	fl.BoolVar(&f.isWorker, worker.Flag, false, "run one query of the SQL endpoint")
@@ -158,9 +159,8 @@ func newSQLSession(c *cobra.Command, f sqlFlags, cluster Cluster) (*sqlSession, 
 	}
 	s := &sqlSession{flags: f, cluster: cluster, params: map[string]string{}, base: compile.Query{Constants: map[string]plan.Param{}}}
 	if c.Flags().Changed("language") {
-		var err error
-		if s.base.Language, err = lang.ParseVersion(f.language); err != nil {
-			return nil, errs.E(errs.Invalid, opSQL, "%w", err).WithField("--language").WithHint("%s", lang.VersionHint())
+		if hint, err := lang.CheckVersion(f.language); err != nil {
+			return nil, errs.E(errs.Invalid, opSQL, "%w", err).WithField("--language").WithHint("%s", hint)
 		}
 	}
 	if c.Flags().Changed("dialect") {

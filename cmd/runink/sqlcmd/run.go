@@ -252,7 +252,7 @@ func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.
 	if err != nil {
 		return err
 	}
-	for i, f := range t.Fields { // Language 0.4 writes intervals as text, and their types as metadata.
+	for i, f := range t.Fields { // The file has the types of some text columns as metadata.
 		if shape, ok := plan.ParseShape(t.Shapes[f.Name]); ok {
 			t.Fields[i].Stored = cmp.Or(shape.Stored, shape.StoredAs(f.Type))
 		}

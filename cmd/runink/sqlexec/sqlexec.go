@@ -28,7 +28,7 @@ func isLocalQuery(args []string) bool {
 		return false
 	}
 	for _, arg := range args[2:] {
-		for _, flag := range []string{"--herd", "--context", "--address", "--plan-version", "--listen", "--help", "-h"} {
+		for _, flag := range []string{"--herd", "--context", "--address", "--listen", "--help", "-h"} {
 			if arg[:min(len(arg), len(flag))] == flag {
 				return false
 			}

@@ -44,7 +44,7 @@ func (q *jobQueue) pipelineWork(ctx context.Context, as *v1.SliceAssignment) inp
 // pipelineRequest returns a submission with two slices, each of which needs half of milliCPU.
 func (q *jobQueue) pipelineRequest(behaviour string, milliCPU int64, terms *v1.RunTerms) *v1.SubmitRunRequest {
 	p := inprocess.SlicesPlan(2, plan.Requires{MilliCPU: milliCPU / 2}, plan.Affinity{})
-	p.SetVersion(1) // as the compiler does, so that a cluster with an older state version accepts it
+	p.Version = 5 // Workers of the previous release run it too.
 	req := q.Request(p)
 	req.Params, req.Terms = map[string]string{"min": behaviour}, terms
 	return req

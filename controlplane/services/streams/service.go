@@ -114,7 +114,7 @@ func (s *server) Compare(ctx context.Context, req *v1.CompareStreamRequest) (*v1
 	if runExists {
 		inferred = lastSpec.Stream.InferredSources
 	}
-	out.Found, err = json.Marshal(plan.WithSavedStates(inferred, stream.States))
+	out.Found, err = json.Marshal(inferred)
 	return out, err
 }
 

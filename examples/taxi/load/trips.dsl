@@ -1,4 +1,3 @@
-@language("0.5")
 @partitioned(by=day, since="2026-03-02", zone="${zone}")
 Scenario: The trips of one day
 

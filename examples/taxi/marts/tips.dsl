@@ -1,4 +1,3 @@
-@language("0.5")
 @schedule(on=[trips_by_week])
 Scenario: Tips as a share of the fares
 

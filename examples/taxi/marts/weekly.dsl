@@ -1,4 +1,4 @@
-@language("0.5") @use("lib/fares")
+@use("lib/fares")
 @partitioned(by=week, since="2026-03-02", zone="${zone}")
 @schedule(on=[trips])
 Scenario: The totals of one week

@@ -62,7 +62,7 @@ func (r *rewriter) formulaOf(text string) formula {
 		if err != nil {
 			return c.Text
 		}
-		field := call.ResultField(r.fields, func(typ string) string { return typ })
+		field := call.ResultField(r.fields)
 		field.Name = "runink_call_" + strconv.Itoa(len(f.calls))
 		f.fields = append(f.fields, field)
 		f.calls[field.Name] = c.Text
@@ -96,13 +96,10 @@ func (r *rewriter) call(at lang.Value, c expr.CallSyntax) string {
 		t := r.typeOf(c.Args[0].Text)
 		isDistinct := slices.ContainsFunc(c.Options, func(o expr.Option) bool { return o.Key.Text == "distinct" && o.Value.Text == "true" })
 		switch {
-		case (isDistinct || c.Name == "mode") && r.needsKey(t, false), c.Name == "sum" && t == types.Interval && r.kind != "aggregate":
+		case (isDistinct || c.Name == "mode") && expr.NeedsKey(t, false), c.Name == "sum" && t == types.Interval && r.kind != "aggregate":
 			r.refuse(at, useSQL, "%s does not support %s for the type %s", r.kind, c.Text, t)
 		case c.Name == "sum" && t == types.Interval:
 			return sumOfIntervals(c)
-		case c.Name == "list" && t == types.Interval && !r.isStrict():
-			r.g.Diags.Add(lang.CodeType, at.Pos, at.Width(), "%s collects the intervals as text, in which 10 days come before 2 days", c.Text).Warn().
-				WithHint(`add @language("0.5"), or write string(x) to confirm that`)
 		}
 		r.keyArguments(at, &c)
 		c.Args[0].Text = r.typedArgument(at, c, t)

@@ -6,6 +6,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 )
 
@@ -34,5 +35,5 @@ func SetKeyTypes(g *graph.Graph, at lang.Value, step *plan.Step, left, right *gr
 
 // countsByValue is like needsKey, but a stream keeps the keys in its checkpoints wherever their texts serve.
 func (r *rewriter) countsByValue(t types.Type) bool {
-	return r.needsKey(t, false) && (r.g.Stream == nil || t.Contains(types.IntervalKind))
+	return expr.NeedsKey(t, false) && (r.g.Stream == nil || t.Contains(types.IntervalKind))
 }

@@ -32,10 +32,9 @@ func NewScope(g *graph.Graph, from *graph.Block, fields []plan.Field) *Scope {
 	for _, f := range fields {
 		kind, _ := expr.KindOf(f.Type)
 		switch t := sql.FieldType(&f, from.SampledShape); {
-		case expr.HasOwnText(t) && s.isStrict():
+		case expr.HasOwnText(t):
 			s.types[f.Name] = t.Bare()
 		case kind != expr.String && kind != expr.JSON:
-		case logical.IsSampled(t) && !s.isStrict(): // It is JSON, and later rows may have other parts.
 		case t == types.UUID || t.OpaqueName() == "uuid":
 			s.types[f.Name] = types.UUID
 		case expr.NeedsKey(t, true):
@@ -45,25 +44,9 @@ func NewScope(g *graph.Graph, from *graph.Block, fields []plan.Field) *Scope {
 	return s
 }
 
-func (s *Scope) isStrict() bool { return s.g.Language.KeepsDeclaredTypes }
-
 // refuse reports an argument that would compare texts.
 func (s *Scope) refuse(at lang.Value, hint, format string, args ...any) {
-	if s.isStrict() {
-		s.g.Diags.Add(lang.CodeType, at.Pos, at.Width(), format, args...).WithHint("%s", hint)
-		return
-	}
-	s.g.Diags.Add(lang.CodeType, at.Pos, at.Width(), format+", so the step compares text", args...).Warn().WithHint("%s", hint)
-}
-
-// mayRewrite warns and returns false if the pipeline must keep the steps that release 0.4 gave it.
-func (s *Scope) mayRewrite(at lang.Value, text string) bool {
-	const released = 4
-	if s.isStrict() || s.g.Stream == nil && s.g.PlanLimit != released {
-		return true
-	}
-	s.refuse(at, `add @language("0.5"); a stream may then need a new checkpoint`, "language 0.4 ignores the types in %s here", text)
-	return false
+	s.g.Diags.Add(lang.CodeType, at.Pos, at.Width(), format, args...).WithHint("%s", hint)
 }
 
 // substitute gives the parameters in text the form that package expr reads.
@@ -109,10 +92,9 @@ func (s *Scope) typedColumns(at lang.Value, text string) (columns []string, ok b
 	if mismatch, ok := errors.AsType[expr.ComparisonError](err); ok {
 		s.refuse(at, useSQL, "%v", mismatch)
 	}
-	if err != nil || !n.ComparesByValue() || !s.mayRewrite(at, at.Text) {
+	if err != nil || !n.ComparesByValue() {
 		return nil, false
 	}
-	s.g.NeedsV5 = true
 	return columns, true
 }
 
@@ -132,7 +114,7 @@ func quoted(t types.Type) string { return logical.Quoted(t.String()) }
 
 // Storage returns the plan.Field.Stored with which a column keeps the type of an expression, or "".
 func (s *Scope) Storage(text string) string {
-	if len(s.types) == 0 || !s.isStrict() {
+	if len(s.types) == 0 {
 		return ""
 	}
 	n, err := s.parse(text)
@@ -154,9 +136,8 @@ func isHeldAsString(t types.Type) bool {
 
 // keepType returns an argument or a result of an aggregate in a form that gives the output column its type.
 func (s *Scope) keepType(text string, t types.Type) string {
-	if !s.isStrict() || !isHeldAsString(t) {
+	if !isHeldAsString(t) {
 		return text
 	}
-	s.g.NeedsV5 = true
 	return fmt.Sprintf("%s(%s, %s)", expr.Typed, text, quoted(t))
 }

@@ -24,9 +24,6 @@ type Step struct {
 	RightKeys []lang.Arg
 	// Restored maps one of Keys to the result that belongs in its position.
 	Restored map[string]string
-	// ShowsHelperName means that a join prefixes the columns of this step with the name of the step that removes Keys.
-	// Pipelines in language 0.4 rely on that after a sort by numeric text.
-	ShowsHelperName bool
 }
 
 const numericKeyCall = "sql_numeric_key("
@@ -66,11 +63,6 @@ func newRewriter(g *graph.Graph, in *graph.Stream) *rewriter {
 	return &rewriter{Scope: NewScope(g, in.Block, in.Schema.Fields), in: in}
 }
 
-// needsKey leaves the equality of most nested values alone in language 0.4, where their texts serve.
-func (r *rewriter) needsKey(t types.Type, ordered bool) bool {
-	return expr.NeedsKey(t, ordered) && (ordered || r.isStrict() || t.Contains(types.IntervalKind))
-}
-
 // key returns the sort key of an expression, or "" if the step is to compare the expression itself.
 func (r *rewriter) key(at lang.Value, text string, ordered bool) string {
 	n, err := r.parse(text)
@@ -80,7 +72,7 @@ func (r *rewriter) key(at lang.Value, text string, ordered bool) string {
 	if ordered && n.Op == expr.OpField && numeric.IsText(r.in.Block, n.Name) {
 		return numericKeyCall + expr.QuoteColumn(n.Name) + ")"
 	}
-	if t := r.types.Of(n); r.needsKey(t, ordered) && r.mayKey(at, text, n.Fields(), t) {
+	if t := r.types.Of(n); expr.NeedsKey(t, ordered) && r.mayKey(at, text, n.Fields(), t) {
 		return fmt.Sprintf("%s(%s, %s)", expr.SortKey, text, quoted(t))
 	}
 	return ""
@@ -90,7 +82,6 @@ func (r *rewriter) key(at lang.Value, text string, ordered bool) string {
 func (r *rewriter) mayKey(at lang.Value, text string, columns []string, t types.Type) bool {
 	isPersonal := func(column string) bool { return r.in.Schema.Field(column).PII != "" }
 	switch {
-	case !r.mayRewrite(at, text):
 	case t.Contains(types.JSONKind):
 		r.refuse(at, "use one of its members", "%s contains JSON, which has no order", text)
 	case r.g.Stream != nil && t != types.Interval && slices.ContainsFunc(columns, isPersonal):
@@ -113,9 +104,6 @@ func (r *rewriter) keyColumn(at lang.Value, column, role string, i int, ordered 
 	}
 	name := "runink_" + role + "_" + strconv.Itoa(i+1)
 	r.Keys = append(r.Keys, definition(name, key, at))
-	if !r.isStrict() && strings.HasPrefix(key, numericKeyCall) {
-		r.ShowsHelperName = true
-	}
 	return name
 }
 
@@ -144,7 +132,7 @@ func (r *rewriter) order() {
 		return sign + r.keyColumn(v, column, "order", i, true)
 	})
 	r.mapList("key", func(i int, v lang.Value) string { // The output is sorted by key= too.
-		return r.keyColumn(v, v.Text, "key", i, r.isStrict() && r.types[v.Text].Kind == types.EnumKind)
+		return r.keyColumn(v, v.Text, "key", i, r.types[v.Text].Kind == types.EnumKind)
 	})
 }
 
@@ -169,7 +157,7 @@ func (r *rewriter) groupKeys() {
 	r.Restored = map[string]string{}
 	r.mapList("key", func(i int, v lang.Value) string {
 		t := r.types[v.Text]
-		if !r.needsKey(t, false) {
+		if !expr.NeedsKey(t, false) {
 			return v.Text
 		}
 		if obstacle := r.obstacleToKey(v.Text); obstacle != "" {
@@ -212,7 +200,7 @@ func (r *rewriter) pivotColumn() {
 		return
 	}
 	t := r.types[column.Value.Text]
-	if r.needsKey(t, false) {
+	if expr.NeedsKey(t, false) {
 		r.refuse(column.Value, useSQL, "pivot does not support a column of type %s", t)
 	}
 	if values := r.Head.Arg("values"); values != nil && t == types.UUID {
@@ -236,7 +224,7 @@ func (r *rewriter) join(right *graph.Stream) {
 		a, b := r.types[leftName], other.types[rightName]
 		switch {
 		case r.in.Schema.Field(leftName) == nil || right.Schema.Field(rightName) == nil:
-		case !r.needsKey(a, false) && !r.needsKey(b, false) && (a == types.UUID) == (b == types.UUID):
+		case !expr.NeedsKey(a, false) && !expr.NeedsKey(b, false) && (a == types.UUID) == (b == types.UUID):
 		case a != b:
 			r.refuse(v, useSQL, "only one side of this key has the type %s", cmp.Or(a, b))
 		case kind != nil && (kind.Value.Text == "right" || kind.Value.Text == "full"):

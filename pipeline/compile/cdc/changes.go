@@ -64,10 +64,9 @@ type changePath struct {
 
 // Check checks every path from each CDC source, and passes the resulting connector.Usage to the connectors. If a
 // recompilation could use wider column types, Check adds them to proposed.
-func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings, firstPrecision PrecisionLookup) {
+func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 	guardReplicas(g)
 	explainMissingOperation(g)
-	checkChangesAsRows(g)
 	if g.Diags.HasErrors() || slices.ContainsFunc(g.Blocks, (*graph.Block).IsUnbound) {
 		return
 	}
@@ -76,7 +75,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings, fir
 	for _, b := range g.Blocks {
 		if b.ParsesText {
 			usage[b] = &connector.Usage{}
-		} else if g.Language.KeepsDeclaredTypes && b.Kind == plan.KindSink && b.Connector != nil && !writesPlainText(b) {
+		} else if b.Kind == plan.KindSink && b.Connector != nil && !writesPlainText(b) {
 			usage[b] = &connector.Usage{KeepsTypes: true}
 		}
 		warnOfTornTransactions(g, b)
@@ -90,7 +89,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings, fir
 			usage[b].Identity, usage[b].CommitTimes = flow.identity, flow.needsCommitTimes
 			usage[b].NetChanges = flow.needsOnlyNetChanges()
 			flow.proposeWidening(usage, proposed)
-			flow.markCopiedColumns(usage, firstPrecision)
+			flow.markCopiedColumns(usage)
 		} else if !b.IsStreaming() {
 			widenNested(g, b, usage, proposed)
 		}
@@ -294,10 +293,10 @@ func (f *changeFlow) checkSink(sink *graph.Block, p changePath) {
 	case p.treatedAsEvents || storesOperation:
 		f.checkEvents(sink, p, storesOperation)
 	case p.statefulBlock != nil:
-		f.reportInsertOnly(p.statefulBlock, "step %q would treat updates and deletes from %s as new rows", p.statefulBlock.Name, f.source.Name).
+		f.errorOnce(p.statefulBlock, "step %q would treat updates and deletes from %s as new rows", p.statefulBlock.Name, f.source.Name).
 			WithHint(`to compute over the table's current rows, use built-in steps without within= or ttl=, and run once with --reread; to count changes deliberately, use column %s, as in filter(where="%[1]s == 'insert'") or key=[%[1]s]`, op)
 	default:
-		f.reportInsertOnly(sink, "sink %q would treat updates and deletes from %s as new rows because it does not receive column %s", sink.Name, f.source.Name, op).
+		f.errorOnce(sink, "sink %q would treat updates and deletes from %s as new rows because it does not receive column %s", sink.Name, f.source.Name, op).
 			WithHint(`keep column %s in contracts and steps: a replica needs it for operation=%[1]s, and a change log stores it as a column. To process only new rows, start with filter(where="%[1]s == 'insert'")`, op)
 	}
 }
@@ -314,7 +313,7 @@ func (f *changeFlow) checkReplica(sink *graph.Block, p changePath) {
 		f.errorOnce(p.conditionBlock, "a row stays in replica %q when an update of %s makes it fail this condition", sink.Name, strings.Join(nonKeyColumns, ", ")).Warn().
 			WithHint("do not read column %s in any step before the replica; the source can then delete such rows", f.source.Operation)
 	case f.conditionalPaths[table] > 0:
-		f.reportInsertOnly(sink, "changes to the same row can reach %s through several branches and arrive out of order", sink.Connector.Name).
+		f.errorOnce(sink, "changes to the same row can reach %s through several branches and arrive out of order", sink.Connector.Name).
 			WithHint("use a single branch: combine the conditions with or, and choose values in a derive step with the ?: operator")
 	default:
 		f.conditionalPaths[table]++

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -13,23 +12,15 @@ import (
 // SourcesOf returns the CDC sources whose rows affect the output of a block.
 func SourcesOf(b *graph.Block) []*graph.Block { return changeSources(b, true) }
 
-// PrecisionLookup returns the connector.Column.Precision that a source's column had when the stream started.
-type PrecisionLookup func(source *graph.Block, column string) string
-
 // markCopiedColumns sets connector.Usage.Copied for the source's upserting sinks.
-func (f *changeFlow) markCopiedColumns(usage map[*graph.Block]*connector.Usage, firstPrecision PrecisionLookup) {
-	original := slices.Concat(f.source.UnwidenedFields, f.source.OutSchema.Fields)
+func (f *changeFlow) markCopiedColumns(usage map[*graph.Block]*connector.Usage) {
 	for sink, columns := range f.sourceColumnsBySink {
 		u := usage[sink]
 		if u == nil || !sink.Upserts() {
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(columns)) {
-			c := connector.Column{Name: name}
-			if i := plan.FieldIndex(original, columns[name]); i >= 0 && f.Language.AllowsNarrowerCopies {
-				c.Type, c.Layout, c.Precision = original[i].Type, original[i].Layout, firstPrecision(f.source, columns[name])
-			}
-			u.Copied = append(u.Copied, c)
+			u.Copied = append(u.Copied, connector.Column{Name: name})
 		}
 	}
 }

@@ -36,7 +36,7 @@ func PlanStep(g *graph.Graph, b *graph.Block) {
 		return
 	}
 	addSnapshots(g, b)
-	b.Flow, g.NeedsV4 = &plan.Flow{Changelog: true}, true
+	b.Flow = &plan.Flow{Changelog: true}
 	if !b.IsIncremental() {
 		return
 	}

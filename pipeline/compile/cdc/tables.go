@@ -18,9 +18,6 @@ type TableRead struct {
 
 // FindTableReads returns the reads that need a table. The graph may have errors.
 func FindTableReads(g *graph.Graph) (reads []TableRead) {
-	if g.ChangesAsRows {
-		return nil
-	}
 	for _, source := range g.Blocks {
 		if source.Operation == "" || source.OutSchema == nil {
 			continue
@@ -90,7 +87,8 @@ func addStep(g *graph.Graph, owner *graph.Block, suffix, prose string, at int, i
 		in.Readers = append(in.Readers, b)
 	}
 	// Clone the list, because the compiler is still iterating over the original.
-	g.Blocks, g.ByName[b.Name], g.NeedsV4 = slices.Insert(slices.Clone(g.Blocks), at, b), b, true
+	g.Blocks = slices.Insert(slices.Clone(g.Blocks), at, b)
+	g.ByName[b.Name] = b
 	return b
 }
 

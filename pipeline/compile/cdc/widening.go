@@ -42,7 +42,7 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 		case guessed && x.Type == "int64" && reachesOnly(writesPlainText):
 			c.Numbers = append(c.Numbers, x.Name)
 		case guessed:
-			fixesSchema := f.Language.KeepsDeclaredTypes && !f.computed[x.Name] && !reachesOnly(writesPlainText)
+			fixesSchema := !f.computed[x.Name] && !reachesOnly(writesPlainText)
 			if (fixesSchema || tableStep(f.Graph, b) != nil) && numeric.CanWiden(f.Graph, b, x) {
 				c.Decimals = append(c.Decimals, x.Name)
 			}

@@ -31,7 +31,7 @@ type parser struct {
 // the digest of each file of the step.
 func Parse(g *graph.Graph, b *graph.Block, dir string) map[string][]byte {
 	p := &parser{Graph: g, block: b, dir: dir, digests: map[string][]byte{}, step: &plan.External{System: b.System, Timeout: defaultTimeout}}
-	b.Step, g.NeedsV4 = &plan.Step{Kind: plan.StepExec, External: p.step}, true
+	b.Step = &plan.Step{Kind: plan.StepExec, External: p.step}
 	head := b.AST.Head
 	if name := head.Positional(0).Value; name.Text != string(plan.StepExec) {
 		p.parseTarget(name)
@@ -44,9 +44,6 @@ func Parse(g *graph.Graph, b *graph.Block, dir string) map[string][]byte {
 	}
 	if b.PackagesArg != nil {
 		p.addPackages(b.PackagesArg.Value)
-	}
-	if len(b.Egress) > 0 {
-		g.NeedsV5 = true
 	}
 	if b.UsesGPUs { // Each process would load its own copy of the model into the GPU.
 		p.step.Processes = cmp.Or(p.step.Processes, 1)

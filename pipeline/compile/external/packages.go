@@ -32,7 +32,7 @@ func (p *parser) addPackages(v lang.Value) {
 		p.badValue(v, "%v", err).WithHint("%s", errs.HintOf(err))
 		return
 	}
-	p.step.Packages, p.NeedsV5 = packages, true
+	p.step.Packages = packages
 	p.digests[dir+"/"] = []byte(packages.Digest)
 }
 

@@ -59,7 +59,6 @@ func (w *Loader) Bind(head *lang.Annotation, builtins []string) *graph.Binding {
 	}
 	sig := fn.Type().(*types.Signature)
 	b := &graph.Binding{Func: fn, Receiver: receiver, Step: plan.Step{Func: name, GoPkg: pkg.path, Method: receiver != nil}}
-	b.NeedsV3 = receiver != nil
 	b.HasOpen = receiver != nil && types.NewMethodSet(types.NewPointer(obj.Type())).Lookup(nil, "Open") != nil
 	signatureError := func(format string, args ...any) *graph.Binding {
 		d := w.diags.Add(lang.CodeSignature, at, len(name), format, args...)
@@ -99,16 +98,13 @@ func (w *Loader) classifySignature(b *graph.Binding, head *lang.Annotation, para
 		return signatureError("%s has no row parameter", name)
 	case isBytes(params) && len(results) == 1 && returnsError && with == nil:
 		b.Step.Kind, b.Step.Blocking = plan.StepBytes, true
-		b.NeedsV3 = true
 		b.IsByteStream, b.Properties.NotParallel = true, "it reads all rows as a single byte stream"
 		return b
 	case len(params) == 2 && isSDKType(params[0], "Batch") && isSDKType(params[1], "Batch") && len(results) == 1 && returnsError:
 		b.Step.Kind, b.Step.Pointers, b.CanFail = plan.StepBatch, true, true
-		b.NeedsV3 = true
 		b.In, b.Out = w.rowSchema(b, rowOfBatch(params[0]), signatureError), w.rowSchema(b, rowOfBatch(params[1]), signatureError)
 	case len(params) == 1 && sliceElem(params[0]) != nil && len(results) == 2 && sliceElem(results[0]) != nil && returnsError:
 		b.Step.Kind = plan.StepBatch
-		b.NeedsV3 = true
 		b.In, b.Out = w.rowSchema(b, sliceElem(params[0]), signatureError), w.rowSchema(b, sliceElem(results[0]), signatureError)
 	case isPointer(params[0]) && len(params) == 2 && isPointer(params[1]) && len(results) == 1 && returnsError:
 		b.Step.Kind, b.Step.Pointers, b.CanFail = plan.StepMap, true, true

@@ -50,10 +50,9 @@ type Block struct {
 	InSchema, RightSchema, OutSchema *Schema
 	Output                           *Stream // its output; nil if it has none
 	Failures                         []Failure
-	SinkMayReject                    bool          // sink: the external system may reject rows
-	StagingWithCopy                  *plan.Staging // sink: what placement gives its connector, if tasks can stage it
-	RareRejections                   []string      // kinds of rejection that the pipeline is not required to handle
-	SourceWarnings                   []string      // source: warnings about its files
+	SinkMayReject                    bool     // sink: the external system may reject rows
+	RareRejections                   []string // kinds of rejection that the pipeline is not required to handle
+	SourceWarnings                   []string // source: warnings about its files
 	Binding                          *Binding
 	Window                           *Window
 	WritesFiles                      bool             // sink: its connector writes files
@@ -69,15 +68,11 @@ type Block struct {
 	InferredJSONColumns []string
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
 	SampledShapes map[string]string
-	// DeclaredShapes holds the shapes of a database's intervals and enums, which language 0.4 reads as text.
-	DeclaredShapes map[string]string
 	// OrderedFallbacks lists the FallbackColumns that some block orders.
 	OrderedFallbacks []string
 	// Reopens names the source whose file this source of a query reads again. Both must get the same columns.
-	Reopens string
-	// SubscriptWarnings holds the columns of a source whose elements have other numbers in another version.
-	SubscriptWarnings map[string]string
-	inputShapes       map[string]string // caches InputShape, because every step asks about all of its columns
+	Reopens     string
+	inputShapes map[string]string // caches InputShape, because every step asks about all of its columns
 
 	Operation         string            // CDC source: name of the column whose value is insert, update or delete
 	Releases          bool              // followed source: its connector implements connector.Releaser
@@ -92,11 +87,10 @@ type Block struct {
 
 	Feed Feed
 
-	TextChecks      []connector.TextCheck // source: see connector.Usage
-	SortKeys        []string              // step: columns that the compiler has added to compare, and that its readers must not see
-	RightKeys       []lang.Arg            // join: see byvalue.Step
-	RestoredKeys    map[string]string     // aggregate: see byvalue.Step
-	ShowsHelperName bool                  // step: see byvalue.Step
+	TextChecks   []connector.TextCheck // source: see connector.Usage
+	SortKeys     []string              // step: columns that the compiler has added to compare, and that its readers must not see
+	RightKeys    []lang.Arg            // join: see byvalue.Step
+	RestoredKeys map[string]string     // aggregate: see byvalue.Step
 
 	AnswerSchema    *Schema            // @llm or external step: its output contract
 	RowSchema       *Schema            // see plan.Step.Row
@@ -184,7 +178,6 @@ type Binding struct {
 	IsPredicate  bool // the function only decides whether a row is kept
 	IsByteStream bool // the function reads and writes encoded rows, so it has no row types
 	HasState     bool // the function keeps state for each key
-	NeedsV3      bool // the step requires plan version 3
 }
 
 // Span is the position and width of an annotation in the .dsl file.

@@ -10,16 +10,7 @@ import (
 
 // Graph is one pipeline that is being compiled. It is not safe for concurrent use.
 type Graph struct {
-	Diags    *lang.Diagnostics
-	Language lang.Version
-	// ChangesAsRows makes the blocks that ignore the operation column of a CDC source take each change for a new row,
-	// instead of reading the source as a table.
-	ChangesAsRows bool
-	// PlanLimit is the newest plan version that the cluster runs, or 0 for no limit.
-	PlanLimit int
-	// ForTasks is true if the language leaves the use of tasks open, and all workers of the cluster can run them. It is
-	// set only before placement, and only if it can make a difference.
-	ForTasks bool
+	Diags *lang.Diagnostics
 	// Files is the directory of the .dsl file, with the directories of @use in it.
 	Files fs.FS
 
@@ -32,9 +23,6 @@ type Graph struct {
 	DuplicateNames map[string]bool // default names that several unnamed built-in steps share
 	HasGoSteps     bool            // some step in the file, possibly in another scenario, is written in Go
 	GuardsReplica  bool            // some block got on_error=fail to protect a table replica
-	NeedsV3        bool            // some step or expression requires plan version 3
-	NeedsV4        bool            // some step or expression requires plan version 4
-	NeedsV5        bool            // some expression requires plan version 5
 }
 
 // New returns an empty graph whose passes report to diags.

@@ -244,9 +244,6 @@ func (l *Linter) warnOfAmbiguousColumn(a *AmbiguousColumn) {
 		warn("has multiple %s elements in some rows, where an expression gets the whole list as text", a.Path).WithHint("select one element with [0], or wrap the path in json(…) and explode it")
 	case a.Kind == infer.PlainValue && a.isUsedAsScalar:
 		warn("has %s elements with attributes or children in some rows, where an expression gets the whole object as text", a.Path).WithHint("append .text to get the element's own text in every row")
-	case a.Correction != "" && !a.Chosen && !a.OfSubscripts:
-		l.Diags.Add(lang.CodeContract, a.Source.Pos, a.Source.Width(), "source %q: %s", a.Source.Name, a.Correction).Warn().
-			WithHint("release 0.4 gave that other result; there is no warning with language version %s", lang.NewestVersion().Name)
 	case a.Kind == infer.ShortClock && a.isOrdered:
 		warn("is text, so times such as %s are ordered alphabetically", a.Example).WithHint(`if the values are hours and minutes, derive duration(%s + ':00')`, name)
 	case a.Kind == infer.DecimalText && a.Chosen:

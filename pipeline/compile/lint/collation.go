@@ -258,8 +258,8 @@ func (c *collationCheck) node(n *expr.Node) (texts []*databaseText) {
 	return slices.DeleteFunc(texts, func(t *databaseText) bool { return t.isType && n.Op != expr.OpElse && n.Op != expr.OpIf })
 }
 
-// use reports the columns whose bytes are not good enough. A pipeline that release 0.3 could run gets only a warning,
-// as does the order of a batch query.
+// use reports the columns whose bytes are not good enough. It is an error if a query groups or matches them, or if
+// they are changes from MySQL or in a changelog, and otherwise a warning.
 func (c *collationCheck) use(use textUse, texts []*databaseText) {
 	b := c.b
 	isSQL, name, pos := b.Step != nil && b.Step.SQL, cmp.Or(b.Query, b).Name, b.Pos
@@ -286,7 +286,7 @@ func (c *collationCheck) use(use textUse, texts []*databaseText) {
 		if t.rule == asNumber {
 			d.WithHint("convert it with decimal(…) or float(…)")
 		} else if t.rule == asType+"interval" || t.rule == asType+"enum" {
-			d.WithHint(`in a batch pipeline, add @language("0.5") to keep the column's type; to accept the order of its text, give the source collation=binary`)
+			d.WithHint("to accept the order of its text, give the source collation=binary")
 		}
 		if !refuses {
 			d.Warn()

@@ -95,9 +95,6 @@ func (l *Linter) reportUnknownMember(e Expr, n *expr.Node, m expr.Member) {
 	d := l.Diags.Add(lang.CodeField, e.Pos, e.Width, "the struct in column %q has no member %q", m.Column.Name, m.Unknown)
 	if suggestion := lang.DidYouMean(m.Unknown, names); suggestion != "" {
 		d.WithHint("%s", suggestion)
-		if l.Language.AllowsMisspeltMembers {
-			d.Warn()
-		}
 	} else {
 		d.Warn().WithHint("it is null in every row; the members are %s", lang.JoinNames(names))
 	}

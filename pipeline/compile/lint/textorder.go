@@ -47,9 +47,6 @@ func (l *Linter) CheckTextOrdering() {
 // reportFallbackOrder reports a block that orders one of graph.Block.FallbackColumns.
 func (c *collationCheck) reportFallbackOrder(t *databaseText, block string, pos plan.Pos) {
 	t.source.OrderedFallbacks = append(t.source.OrderedFallbacks, t.column)
-	d := c.Diags.Add(lang.CodeType, pos, c.b.Width(), "%q orders column %q as text, but source %q could not infer its type", block, t.column, t.source.Name).
+	c.Diags.Add(lang.CodeType, pos, c.b.Width(), "%q orders column %q as text, but source %q could not infer its type", block, t.column, t.source.Name).
 		WithHint(`convert the column first, or declare its type in the source's types=; "%s=string" confirms alphabetical order`, t.column)
-	if !c.Language.KeepsDeclaredTypes {
-		d.Warn()
-	}
 }

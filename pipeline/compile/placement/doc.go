@@ -1,8 +1,8 @@
 // Package placement decides where blocks run. It fuses blocks into slices, expands @parallel into copies, groups the
 // slices into regions, and checks that the copies do not change a result by reordering rows.
 //
-// Copies are for streams, for the batch pipelines that tasks cannot divide, and for the plans that release 0.4 must be
-// able to run. In other pipelines, @parallel only sets a number of workers.
+// Copies are for streams, and for the batch pipelines that tasks cannot divide. In other pipelines, @parallel only sets
+// a number of workers.
 //
 // The same graph always gets the same slices. Unless a sink or dead-letter output has its own placement constraints,
 // it runs in every slice that feeds it, so a rejected row never crosses the network.

@@ -88,7 +88,6 @@ func (pl *placer) planParallelSteps() {
 			b.Parallelism = graph.Parallelism{}
 			continue
 		}
-		pl.NeedsV3 = true
 		if b.Step.IsBlocking() && !b.IsKeyed() {
 			pl.splitIntoPartialStep(b)
 		}

@@ -6,16 +6,12 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/lang"
 )
 
-// PruneEdgeColumns removes unused columns from the edges between the slices of a batch plan. Unless the language
-// prunes all edges, it applies only to plans with a parallel step. The plan lists the columns that each edge carries,
-// so both ends agree even if their engines are from different releases.
-func PruneEdgeColumns(p *plan.Plan, language lang.Version) error {
-	hasCopies := slices.ContainsFunc(p.Edges, func(e plan.Edge) bool { return e.Spread != "" || e.Partial })
-	hasWorkers := slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Step != nil && b.Workers > 1 })
-	if p.Stream != nil || !hasCopies && !hasWorkers && !language.PrunesEdges {
+// PruneEdgeColumns removes unused columns from the edges between the slices of a batch plan. The plan lists the columns
+// that each edge carries, so both ends agree even if their engines are from different releases.
+func PruneEdgeColumns(p *plan.Plan) error {
+	if p.Stream != nil {
 		return nil
 	}
 	n := &edgePruner{plan: p, firstSlice: map[string]*plan.Slice{}, done: map[string]bool{}}
@@ -76,7 +72,6 @@ func (n *edgePruner) pruneInputs(sl *plan.Slice) error {
 			}
 		}
 		e.Schema, p.Schemas[pruned.Name] = pruned.Name, pruned.WithDigest().Schema
-		p.Version = max(p.Version, 3) // Older engines expect all columns.
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 // cluster then divides the rows at run time, and the plan needs neither copies nor additional steps.
 func (pl *placer) replaceCopiesWithWorkers() {
 	hasParallel := slices.ContainsFunc(pl.Blocks, func(b *graph.Block) bool { return b.ParallelAt != nil })
-	if !hasParallel || !pl.prefersWorkers() || !pl.canRunAsTasks() {
+	if !hasParallel || !pl.canRunAsTasks() {
 		return
 	}
 	for _, b := range pl.Blocks {
@@ -26,14 +26,6 @@ func (pl *placer) replaceCopiesWithWorkers() {
 	}
 }
 
-func (pl *placer) prefersWorkers() bool {
-	if pl.Language.ParallelMeansWorkers {
-		return pl.PlanLimit == 0 || pl.PlanLimit >= 5
-	}
-	// A colocated slice gets no workers, so it would lose the parallelism that it had in release 0.4.
-	return pl.ForTasks && !slices.ContainsFunc(pl.Blocks, func(b *graph.Block) bool { return len(b.Affinity.ColocateWith) > 0 })
-}
-
 // canRunAsTasks reports whether tasks can divide all the work that copies could; see plan.Plan.TaskSlices.
 func (pl *placer) canRunAsTasks() bool {
 	needsCopies := func(b *graph.Block) bool {
@@ -43,8 +35,7 @@ func (pl *placer) canRunAsTasks() bool {
 		}
 		return b.Kind == plan.KindDLQ && b.OwnPlacement
 	}
-	interleaves := !pl.Language.OrdersBranches && pl.MergesBranches()
-	return pl.Stream == nil && !interleaves && !slices.ContainsFunc(pl.Blocks, needsCopies) && pl.isConnected()
+	return pl.Stream == nil && !slices.ContainsFunc(pl.Blocks, needsCopies) && pl.isConnected()
 }
 
 // isConnected reports whether the blocks will form one region.

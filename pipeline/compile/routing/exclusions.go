@@ -23,7 +23,7 @@ func guardExclusions(g *graph.Graph, hasCatchAll bool, hasOwnDLQ func(*graph.Blo
 		// on_error=fail would also apply to unmatched and late rows.
 		divertsRows := slices.ContainsFunc(b.Failures, func(f graph.Failure) bool { return f.Port != "rejected" })
 		switch {
-		case !g.Language.AllowsLostExclusions && !divertsRows:
+		case !divertsRows:
 			b.OnError = "fail"
 			guarded = true
 		case hasCatchAll && !warned[written]:

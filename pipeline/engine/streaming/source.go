@@ -19,7 +19,7 @@ type streamSource struct {
 	reader follower
 	rows   *storedRows // nil unless the connector sends changes by key
 	// feedName identifies the shared feed that the positions belong to. It is empty if the source has a feed of its
-	// own, as all sources of release 0.3 do.
+	// own.
 	feedName string
 
 	splits          map[string]*Split // includes the splits of other copies

@@ -9,8 +9,6 @@ import (
 
 // Body defines a function by the engine's vectorized operations, in the syntax of package expr. {0} stands for the first
 // argument, and {1…} for all from the second on.
-//
-// Bodies are frozen. Filled in, they are the expressions of plan version 4, by whose text checkpoints find their state.
 type Body string
 
 // Fill replaces the placeholders, for a call with count arguments.

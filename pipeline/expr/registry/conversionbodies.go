@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	dateText      = `format({0}, "2006-01-02")`
-	timestampText = `format({0}, "2006-01-02 15:04:05.999999999")`
-	zonedText     = "(" + timestampText + ` + "+00")`
+	dateText      = "sql_time_text({0}, 0)"
+	timestampText = "sql_time_text({0}, 1)"
+	zonedText     = "sql_time_text({0}, 2)"
 )
 
 // sameTime is an operation without an effect. A conversion needs one, because a column has only one type.

@@ -14,7 +14,7 @@ var dateParts = map[string]Body{
 	"month":              "month({0})",
 	"week":               "week({0})",
 	"isoyear":            "weekYear({0})",
-	"yearweek":           "(100 * weekYear({0}) + week({0}))",
+	"yearweek":           "(100 * weekYear({0}) + (weekYear({0}) > 0 ? week({0}) : 0 - week({0})))",
 	"day":                "day({0})",
 	"dayofweek":          "(weekday({0}) % 7)",
 	"isodow":             "weekday({0})",
@@ -24,7 +24,7 @@ var dateParts = map[string]Body{
 	"second":             "second({0})",
 	"millisecond":        "(1000 * second({0}) + div(sql_nanosecond({0}), 1000000))",
 	"microsecond":        "(1000000 * second({0}) + div(sql_nanosecond({0}), 1000))",
-	"epoch_ms":           "sql_periods({0}, 1000)",
+	"epoch_ms":           "div(sql_periods({0}, 1), 1000)",
 	"epoch_us":           "sql_periods({0}, 1)",
 }
 
@@ -76,9 +76,9 @@ func addTimeBodies(t table) {
 const AddMonths = "$add_months"
 
 const (
-	addDays       = "date(fromUnix(toUnix({0}) + {1} * 86400))"
-	subtractDays  = "date(fromUnix(toUnix({0}) - {1} * 86400))"
-	localTimeJSON = `sql_json_of_text(format({0}, "2006-01-02T15:04:05.999999999"))`
+	addDays       = "date(sql_add_days({0}, {1}))"
+	subtractDays  = "date(sql_add_days({0}, 0 - {1}))"
+	localTimeJSON = "sql_json_of_text(sql_iso_text({0}))"
 )
 
 func addDurationBodies(t table) {

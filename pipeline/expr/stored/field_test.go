@@ -23,11 +23,6 @@ func TestShapeKeepsType(t *testing.T) {
 			if !ok || TypeOf(shape) != want {
 				t.Errorf("%s is stored as %s, which is read as %s", want, text, shape)
 			}
-			p := plan.Plan{Schemas: map[string]plan.Schema{"s": {Fields: []plan.Field{{Stored: shape.Stored + shape.StoredAs("json")}}}}}
-			p.SetVersion(1)
-			if isNew := s.Kind == types.EnumKind || s == types.Int(128); isNew != (p.Version == 5) {
-				t.Errorf("a plan with %s has version %d", want, p.Version)
-			}
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (f Format) Inspect(in io.ReaderAt, size int64, rows int) (t *format.Table, 
 	if statsErr != nil && rows > 0 {
 		return nil, corruptError(fmt.Sprintf("record batch at row %d", stats.rows), statsErr)
 	}
-	t = &format.Table{Total: stats.rows, Categories: map[string][]string{}, Shapes: map[string]string{}, ReleasedTypes: map[string]plan.Field{}}
+	t = &format.Table{Total: stats.rows, Categories: map[string][]string{}, Shapes: map[string]string{}}
 	for key, shape := range batches.Schema().Metadata().ToMap() {
 		if name, ok := strings.CutPrefix(key, columns.ShapeKey); ok {
 			t.Shapes[name] = shape
@@ -45,9 +45,6 @@ func (f Format) Inspect(in io.ReaderAt, size int64, rows int) (t *format.Table, 
 		}
 		if k.Note != "" {
 			t.Notes = append(t.Notes, format.Warningf("column %q %s", x.Name, k.Note).About(format.ReadAsText, x.Name))
-		}
-		if released, differs := releasedKind(x, k); differs {
-			t.ReleasedTypes[k.Shape("").String()] = released.Field(x.Name)
 		}
 		if k.Type == "" { // the column has the null type
 			k, t.Untyped = columns.KindOf("string"), append(t.Untyped, x.Name)

@@ -8,7 +8,7 @@ import (
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
-// releasedKind returns the kind that release 0.4 gave to a field, if it differs from the current one. That release read
+// releasedKind returns the kind that release 0.4 gave to a field, which its stored plans ask for. That release read
 // the JSON elements of lists and maps as strings, and their UUIDs as bytes.
 func releasedKind(f arrow.Field, current columns.Kind) (_ columns.Kind, differs bool) {
 	empty := array.MakeArrayOfNull(memory.DefaultAllocator, f.Type, 0)

@@ -107,7 +107,7 @@ func datumOf(v any) datum {
 // Bind binds c to the file column with the given name and kind. op is the operation to report in an error.
 func (c *Column) Bind(op, name string, k Kind) error {
 	c.Kind, c.inFile = k, true
-	// The extremes in nanoseconds are plausible times, and the limits of pandas. Language 0.4 reads them as such.
+	// The extremes in nanoseconds are plausible times, and the limits of pandas. Some stored plans read them as such.
 	c.Kind.isAlwaysFinite = k.UnitsPerSecond == 1e9 && !c.logicalTypes
 	c.nanIsMissing = k.Form.Family == "float" && slices.ContainsFunc(c.nullMarkers, func(n []byte) bool { return string(n) == "NaN" })
 	var ok bool

@@ -33,7 +33,6 @@ func (c *converter) chooseUnit(t *plaintext.Text, head []byte, opts *plan.ReadOp
 	}
 	if c.inBytes = multibyteLines > 0 && exactLines+multibyteLines > 1; c.inBytes {
 		t.Note("the widths are counted in bytes; set width_unit=characters on @source to count characters")
-		t.NeedsVersion4 = true
 	} else {
 		c.lateNotes = &t.LateNotes
 	}

@@ -49,9 +49,6 @@ type Text struct {
 
 // Findings holds what a converter knows about the columns but cannot express in the converted text.
 type Findings struct {
-	// NeedsVersion4 is true if the file contains something that engines older than plan version 4 misread, such as a
-	// totals row. It is copied to plan.TableOptions.
-	NeedsVersion4 bool
 	// RevisedHeader is true if the detected header differs from the header that would be used if
 	// plan.TableOptions.SimpleHeader were set.
 	RevisedHeader bool

@@ -26,7 +26,7 @@ const (
 )
 
 var deviationNotes = map[uint8]string{
-	missingValue: "column %q has missing values that were not seen when the pipeline was compiled, so they are read as empty strings; use @nulls(sql) or a contract to read them as null",
+	missingValue: "column %q has missing values that were not seen when the pipeline was compiled, so they are read as empty strings; give the source a contract in which the column is nullable",
 	duplicateKey: "a record has two keys for column %q, so one is ignored; if they are spelt differently, declare both in a contract",
 }
 

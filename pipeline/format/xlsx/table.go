@@ -99,7 +99,7 @@ func (t *table) findHeader(h *sheetStart, opts *plan.ReadOptions) header {
 		t.text.LateNotes.Warn(chosen.warning)
 	}
 	if chosen.bottom != simple.bottom || !slices.Equal(chosen.names, simple.names) {
-		t.text.RevisedHeader, t.text.NeedsVersion4 = true, true
+		t.text.RevisedHeader = true
 	}
 	switch {
 	case chosen.top == 0:
@@ -182,7 +182,6 @@ func (t *table) atFooter() (bool, error) {
 			return false, err
 		case !more && n > 1:
 			t.note("footnotes", "skipped the text from row %d onwards as a footnote; set skip_footer=0 on @source to keep it", t.lookahead[0].number)
-			t.text.NeedsVersion4 = true
 			return true, nil
 		case !more:
 			return true, nil
@@ -210,7 +209,6 @@ func (t *table) clearTotals(r *row) {
 		if area.Top == r.number && t.options.SkipFooter == nil {
 			r.clear(area.Left-1, area.Right)
 			t.note("totals", "skipped the table totals in %s; set skip_footer=0 on @source to keep them", FormatRange(area))
-			t.text.NeedsVersion4 = true
 		}
 	}
 }
@@ -219,7 +217,6 @@ func (t *table) fillMerged(r *row) {
 	filled, leftBlank := t.merges.fill(r)
 	if filled.Top > 0 && t.merges.mode == "" {
 		t.note("filled", "labels in merged cells such as %s are repeated in each of their rows; set merged=blank on @source to leave the other rows empty", FormatRange(filled))
-		t.text.NeedsVersion4 = true
 	}
 	if leftBlank.Top > 0 {
 		t.warn("left", "column %s has numbers in merged cells such as %s, which are read only in their first row; set merged=fill or merged=blank on @source",

@@ -223,7 +223,5 @@ func (c *converter) observe(v value, column, row int) {
 		c.warn("error "+name, "column %q has error cells such as %s in %s, which are read as missing values unless the column is text", name, v.text, cellName(column, row))
 	case v.kind == kindElapsed && !slices.Contains(c.text.Durations, name):
 		c.text.Durations = append(c.text.Durations, name)
-	case v.kind == kindCode && strings.Trim(v.text, "0123456789") != "":
-		c.text.NeedsVersion4 = true
 	}
 }

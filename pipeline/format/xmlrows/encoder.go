@@ -79,7 +79,7 @@ func (c *encoder) reportReshaped(path, name, shape string) {
 		return
 	}
 	c.reshaped[path] = true
-	c.lateNotes.AddAbout(format.ChangedDefault, path, fmt.Sprintf("element %[1]q is %[2]s in all rows, because it is one in some; set as_written=[%[1]q] on @source to keep its shape in each row", path, shape))
+	c.lateNotes.AddAbout(format.ChosenReading, path, fmt.Sprintf("element %[1]q is %[2]s in all rows, because it is one in some; set as_written=[%[1]q] on @source to keep its shape in each row", path, shape))
 }
 
 // reportPrefixed adds a note, once per name, about a member of the element at path that keeps its namespace prefix.
@@ -89,7 +89,7 @@ func (c *encoder) reportPrefixed(path, name, prefixed string) {
 		return
 	}
 	c.reshaped[option] = true
-	c.lateNotes.AddAbout(format.ChangedDefault, pathOf(path, name), fmt.Sprintf("%q and %q are read separately, because their namespaces differ; set as_written=[%q] on @source to read them as one", name, prefixed, option))
+	c.lateNotes.AddAbout(format.ChosenReading, pathOf(path, name), fmt.Sprintf("%q and %q are read separately, because their namespaces differ; set as_written=[%q] on @source to read them as one", name, prefixed, option))
 }
 
 // noteInferredShapes enables reportPrefixed and reportReshaped, except for the lists that the source or its contract requests.

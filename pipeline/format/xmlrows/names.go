@@ -88,7 +88,7 @@ func (c *encoder) nameOrRenamed(path, name, renamed string, collides bool) strin
 	}
 	if !c.reported[newPath] {
 		c.reported[newPath] = true
-		c.lateNotes.AddAbout(format.MovedValue, newPath, fmt.Sprintf("%[1]q has that name in all rows, because %[2]q is taken in some; set as_written=[%[1]q] on @source to name it %[2]q in the other rows", newPath, name))
+		c.lateNotes.AddAbout(format.ChosenReading, newPath, fmt.Sprintf("%[1]q has that name in all rows, because %[2]q is taken in some; set as_written=[%[1]q] on @source to name it %[2]q in the other rows", newPath, name))
 	}
 	return renamed
 }

@@ -34,7 +34,7 @@ func (g *Grouping) describeCells(call expr.Aggregate) []state.Column {
 	default:
 		return cells
 	}
-	if call.Version4 {
+	if call.Extended {
 		g.describeOrigin(c, call.Written)
 	} else {
 		g.describeOrigin(c, call.Value())

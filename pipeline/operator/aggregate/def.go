@@ -17,8 +17,8 @@ var Def = operator.Def{
 	Doc: "One row per key, with the key columns followed by the results. A result is an [aggregate function](../pipelines/aggregates.md#aggregate-functions) " +
 		"of an expression, or an expression around such calls, as in `sum(a) / sum(b)`. `subtotals=rollup` adds " +
 		"[subtotals](../pipelines/aggregates.md#subtotals). `key=[]` aggregates all rows into " +
-		"one. If the input is empty, that row is omitted, unless the pipeline has `@nulls(sql)`: then its counts are 0 and its " +
-		"other results are null. With [`@window`](../pipelines/streams.md#windows), there is one row per key and window. On an " +
+		"one. If the input is empty, its counts are 0 and its other results are null, but `@nulls(reject)` omits " +
+		"that row. With [`@window`](../pipelines/streams.md#windows), there is one row per key and window. On an " +
 		"unbounded stream, the results are [updated](../pipelines/incremental-results.md) as rows arrive, and `ttl=1d` expires idle keys",
 	ColumnKeys: true,
 	Properties: properties,
@@ -108,8 +108,7 @@ func checkResult(c *operator.Call, a *lang.Arg, keys []plan.Field) *operator.Exp
 		return nil
 	}
 	if f := &call.Field; c.Step.RowIfEmpty && !f.Nullable && !call.NeverNull() {
-		f.Nullable = c.AllowsNull(a, "%s is null for empty input, but a later block does not accept nulls, so the step emits no row in that case")
-		c.Step.RowIfEmpty = f.Nullable
+		f.Nullable = true
 	}
 	addCall(c, &call.Expr)
 	return &call.Expr
@@ -139,9 +138,6 @@ func CheckKeys(c *operator.Call) (out []plan.Field, ok bool) {
 	out, ok = c.Keys()
 	for _, f := range out {
 		c.SetLineage(f.Name, f.Name)
-		if strings.HasPrefix(f.Type, "float") {
-			c.NeedsVersion3()
-		}
 	}
 	return out, ok
 }
@@ -186,10 +182,8 @@ func checkCall(c *operator.Call, a *lang.Arg, syntax expr.CallSyntax) *CheckedCa
 		c.ReportCall(a.Value, err)
 		return nil
 	}
-	name, e := syntax.Name, operator.Expr{Text: syntax.String(), Field: call.ResultField(c.In, c.Widened), KeepsExact: call.KeepsExact}
-	if e.Field.Name = a.Key; e.Field.Nullable && call.DerivedNull && call.MinValues() == 1 {
-		e.Field.Nullable = c.AllowsNull(a, "%s is null for a group without a value, but a later block does not accept nulls, so such groups are rejected")
-	}
+	name, e := syntax.Name, operator.Expr{Text: syntax.String(), Field: call.ResultField(c.In), KeepsExact: call.KeepsExact}
+	e.Field.Name = a.Key
 	if c.Step.SQL && e.Field.Type == "time" { // A computed date stays a date.
 		e.Field.Layout = cmp.Or(e.Field.Layout, call.Written.Layout())
 	}
@@ -198,17 +192,11 @@ func checkCall(c *operator.Call, a *lang.Arg, syntax expr.CallSyntax) *CheckedCa
 		c.Diags.Add(lang.CodeType, a.Value.At(arg.At), len(arg.Text), "%s is text, like every JSON member, so %s compares it alphabetically", arg.Text, name).Warn().
 			WithHint("use %s(float(%s)) to compare numbers, or %[1]s(string(%s)) to compare text", name, arg.Text)
 	}
-	if call.Version4 || name == "sum" && call.Arg.Kind == expr.Duration {
-		c.NeedsVersion4()
-	}
-	if name == "count" && call.Arg != nil || name == "corr" {
-		c.NeedsVersion3()
-	}
 	for _, n := range values {
-		e.Reads, e.CanFail = append(e.Reads, n.Fields()...), e.CanFail || call.Version4 && n.FailsOnValues()
+		e.Reads, e.CanFail = append(e.Reads, n.Fields()...), e.CanFail || call.Extended && n.FailsOnValues()
 		// A step with a sum, a mean or a derived null always has a rejected port, even when no row can be rejected.
 		// Existing pipelines reference that port and would otherwise fail to compile.
-		if !call.Version4 {
+		if !call.Extended {
 			e.CanFail = e.CanFail || call.DerivedNull || n.CanFail(call.SkipsNull()) && !(n.Op == expr.OpField && n.Nullable) || name == "sum" || name == "mean"
 		}
 	}

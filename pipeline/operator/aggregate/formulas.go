@@ -52,7 +52,7 @@ func checkFormula(c *operator.Call, a *lang.Arg, keys []plan.Field, mayBeEmpty b
 		e.Field.Stored = n.Field.Stored
 	}
 	if n.HasDecimalProduct() {
-		e.Field.Type = c.Widened(e.Field.Type)
+		e.Field.Type = plan.Widened(e.Field.Type)
 	}
 	c.CanReject(e.CanFail)
 	c.Step.Formulas = append(c.Step.Formulas, plan.Named{Name: a.Key, Expr: e.Text, Type: e.Field.Type})

@@ -412,12 +412,9 @@ func (g *Grouping) Drain(ctx context.Context, _ bool) (operator.Results, error) 
 		return g.unorderedResults, nil
 	}
 	if g.emptyInputRow == nil && !g.hasGroups.Load() && len(g.keys) == 0 && g.Note != nil {
-		g.Note(g.Block.Name, "the step received no rows, so it emits none; with @nulls(sql) it emits one row with a count of 0")
+		g.Note(g.Block.Name, "the step received no rows, so it emits none; without @nulls(reject) it emits one row with a count of 0")
 	}
 	if g.emptyInputRow != nil && !g.hasGroups.Load() {
-		if len(g.keys) == 0 && !g.Block.Step.SQL && g.Note != nil { // Release 0.3 emitted no row.
-			g.Note(g.Block.Name, "the step received no rows, and emits one row for them; with @nulls(reject) it emits none")
-		}
 		if err := g.withRanks(g.results.Writer().Add)(g.emptyInputRow); err != nil {
 			return nil, err
 		}

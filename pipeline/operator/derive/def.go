@@ -9,8 +9,7 @@ import (
 var Def = operator.Def{
 	Name: "derive", Usage: `derive(x="expr", …)`, Check: check, Bind: bind,
 	Doc: "The input columns plus the derived columns. Each expression sees only the input row, never the result of another expression. A " +
-		"derived column is nullable if it copies a nullable column, or if its expression uses a function that can return null, " +
-		"such as `tryInt(code)`. Any other null rejects the row, unless the pipeline has `@nulls(sql)`. " +
+		"derived column is nullable if its expression can be [null](../pipelines/expressions.md#nulls). " +
 		"`string(nil)`, `int(nil)`, `float(nil)`, `time(nil)` and `duration(nil)` give a column of nulls",
 	ColumnKeys: true,
 	Properties: properties,
@@ -35,9 +34,7 @@ func check(c *operator.Call) {
 		}
 		f := e.Field
 		f.Name = a.Key
-		if e.Copies && !f.Nullable && c.AllowsNull(a, "%s copies a nullable column, but a later block does not accept nulls, so rows with a null are rejected") {
-			f.Nullable = true
-		}
+		f.Nullable = f.Nullable || e.Copies
 		// A step that copies a nullable column always has a rejected port, even when no row can be rejected, because
 		// existing pipelines reference that port.
 		c.CanReject(e.CanFail)

@@ -53,9 +53,6 @@ func check(c *operator.Call) {
 	f.Stored = elementStored(f.Shape(), cmp.Or(element, "json"))
 	isOuter := outer != nil && outer.Value.Text == "true"
 	f.Type, f.Nullable = cmp.Or(element, "json"), isOuter
-	if isOuter {
-		c.NeedsVersion3()
-	}
 	if f.NullElements {
 		f.Nullable, c.Step.Outer = true, isOuter
 	}

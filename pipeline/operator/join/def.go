@@ -44,9 +44,6 @@ func check(c *operator.Call) {
 	}
 	kind, where := c.Step.JoinKind, c.Head.Arg("where")
 	checkTime(c)
-	if kind == "right" || kind == "full" || kind == "cross" || where != nil {
-		c.NeedsVersion3()
-	}
 	semiOrAnti := kind == "semi" || kind == "anti"
 	pair := c.CopyInput()
 	checkKeys(c, pair, right)
@@ -115,7 +112,6 @@ func checkAsOf(c *operator.Call, pair []plan.Field) {
 	}
 	st.AsOf, st.Where = true, e.Text
 	c.CanReject(e.CanFail)
-	c.NeedsVersion4()
 }
 
 // checkTime parses within=, latest= and refresh=, which control how long the right side's rows remain valid.
@@ -161,9 +157,6 @@ func checkKeys(c *operator.Call, out, right []plan.Field) {
 		l, r := plan.FieldIndex(out, on.Left), plan.FieldIndex(right, on.Right)
 		if l < 0 || r < 0 || !expr.Comparable(out[l].Type, right[r].Type) {
 			continue
-		}
-		if plan.IsFloat(out[l].Type) {
-			c.NeedsVersion4()
 		}
 		if f := &out[l]; outer && !expr.HasCommonType(f.Type, right[r].Type) {
 			c.ErrorAt(lang.CodeType, c.Head.Arg("on").Value.Elems()[i], "%q receives the keys of both sides, but no type can hold all values of both %s and %s", on.Left, f.Type, right[r].Type).

@@ -33,9 +33,6 @@ func check(c *operator.Call) {
 		return
 	}
 	c.Step.N, c.Step.Offset = rowCount(c, "n"), rowCount(c, "offset")
-	if c.Step.N == 0 || c.Step.Offset > 0 {
-		c.NeedsVersion4()
-	}
 }
 
 // rowCount returns the value of an argument, or 0 if it is absent.

@@ -67,7 +67,6 @@ func check(c *operator.Call) {
 		c.Step.Where = where
 	}
 	c.Step.Kind, c.Step.RowIfEmpty = plan.StepAggregate, c.SQLNulls && len(c.Step.Key) == 0 && !c.Streaming && c.Window == nil
-	c.NeedsVersion3()
 	c.SetOutput(out)
 }
 
@@ -79,14 +78,14 @@ func isValidValue(f *plan.Field, text string) bool {
 // restricted returns the text of a call that covers only the rows in which a condition holds.
 func restricted(call *aggregate.CheckedCall, condition string) string {
 	syntax, _ := expr.SplitCall(call.Text) // CheckCall has accepted it.
-	if call.Version4 {
+	if call.Extended {
 		if where, found := syntax.TakeOption("where"); found {
 			condition += " and (" + where.Text + ")"
 		}
 		syntax.Options = append(syntax.Options, expr.Option{Key: expr.Fragment{Text: "where"}, Value: expr.Fragment{Text: condition}})
 		return syntax.String()
 	}
-	// Older engines have no where=.
+	// where= would make a basic call an extended one, whose result can have another type.
 	if len(syntax.Args) == 0 {
 		syntax.Args = []expr.Fragment{{Text: "1"}}
 	}

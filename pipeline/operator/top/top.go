@@ -35,7 +35,6 @@ func check(c *operator.Call) {
 		c.Keys()
 		c.Order(by)
 	}
-	c.NeedsVersion3()
 	if w := c.Window; w == nil || c.In == nil || w.Window != plan.Tumbling && w.Window != plan.Sliding {
 		return
 	}

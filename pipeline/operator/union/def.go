@@ -36,7 +36,6 @@ func check(c *operator.Call) {
 			streamField := &fields[plan.FieldIndex(fields, f.Name)]
 			if f.Type != streamField.Type {
 				f.Type = expr.CommonType(f.Type, streamField.Type)
-				c.NeedsVersion3()
 			}
 			f.NullElements = f.NullElements || streamField.NullElements
 			f.Nullable, f.Stored = f.Nullable || streamField.Nullable, f.MergeStored(streamField)

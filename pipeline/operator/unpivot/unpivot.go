@@ -38,7 +38,6 @@ func check(c *operator.Call) {
 		common := expr.CommonType(values.Type, f.Type)
 		if number := plan.CommonNumber(&values, &f); common == "" && number.Type != "" {
 			common, values.Stored = number.Type, number.Stored
-			c.NeedsVersion4()
 			c.RarelyRejects()
 		}
 		values.Type = common
@@ -62,7 +61,6 @@ func check(c *operator.Call) {
 	out[len(out)-1] = values
 	c.SetLineage(column.Value.Text)
 	c.SetLineage(values.Name, c.Step.Fields...)
-	c.NeedsVersion3()
 	c.SetOutput(out)
 }
 

@@ -3,7 +3,6 @@ package window
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -34,9 +33,6 @@ var signatures = []signature{
 	{"nth_value", 2, 2, "", true, "amount, 2"},
 }
 
-// version3Functions are those that an engine of plan version 3 computes, if their argument is a column.
-var version3Functions = []string{"row_number", "rank", "dense_rank", "lag", "lead", "count", "sum", "mean", "min", "max", "first", "last"}
-
 // function is one parsed window function call.
 type function struct {
 	name      string
@@ -44,7 +40,6 @@ type function struct {
 	args      []*expr.Node    // of a function with a signature
 	frame     frame
 	field     plan.Field
-	version4  bool
 
 	reducer *aggregate.Reducer // set by bind for an aggregate
 }
@@ -70,7 +65,7 @@ func (p parser) function(src string) (*function, error) {
 		}
 		return nil, expr.Fragment{Text: src}.Errorf(hint, "%q is not a window function call", src)
 	}
-	f := &function{name: c.Name, version4: len(c.Options) > 0 || !slices.Contains(version3Functions, c.Name)}
+	f := &function{name: c.Name}
 	var err error
 	if i < 0 || signatures[i].framed {
 		if f.frame, err = p.frame(&c); err != nil {
@@ -84,18 +79,10 @@ func (p parser) function(src string) (*function, error) {
 	if err != nil {
 		return nil, err
 	}
-	call.Version4 = true // The result keeps the layout of a computed date.
-	f.name, f.aggregate, f.field = call.Func, &call, call.ResultField(p.fields, wide)
+	call.Extended = true // The result keeps the layout of a computed date.
+	f.name, f.aggregate, f.field = call.Func, &call, call.ResultField(p.fields)
 	f.field.Nullable = f.field.Nullable || !call.NeverNull() && !f.frame.hasCurrentRow()
-	f.version4 = f.version4 || call.Arg != nil && (call.Written.Op != expr.OpField || call.Func == "sum" && call.Arg.Kind == expr.Duration)
 	return f, nil
-}
-
-func wide(typ string) string {
-	if scale, decimal := plan.Scale(typ); decimal {
-		return plan.WideDecimal(scale)
-	}
-	return typ
 }
 
 // arguments parses the arguments of a function that is not an aggregate.
@@ -113,12 +100,10 @@ func (p parser) arguments(f *function, c expr.CallSyntax, s signature) (err erro
 		if (i == 1 || s.name == "ntile") && n.Kind != expr.Int {
 			return expr.WrongType(s.name, arg, n, hint)
 		}
-		isDistance := i == 1 && strings.Trim(arg.Text, "0123456789") == "" && n.Int >= 1 && n.Int <= math.MaxInt32
-		f.version4 = f.version4 || !isDistance && (i > 0 || n.Op != expr.OpField)
 	}
 	f.field = plan.Field{Type: s.result}
 	if s.result == "" {
-		f.field = expr.Aggregate{Func: "first", Written: f.args[0], Version4: true}.ResultField(p.fields, wide)
+		f.field = expr.Aggregate{Func: "first", Written: f.args[0], Extended: true}.ResultField(p.fields)
 	}
 	switch {
 	case s.name == "ntile" && f.args[0].Op != expr.OpConst:
@@ -130,14 +115,14 @@ func (p parser) arguments(f *function, c expr.CallSyntax, s signature) (err erro
 		if strings.HasPrefix(c.Args[0].Text, expr.Typed+"(") { // The default has that type too.
 			stored = f.field.Stored
 		}
-		layout := expr.Aggregate{Func: "first", Written: f.args[2], Version4: true}.ResultField(p.fields, wide).Layout
+		layout := expr.Aggregate{Func: "first", Written: f.args[2], Extended: true}.ResultField(p.fields).Layout
 		if f.args[0], f.args[2], err = p.unified(c.Args[0].Text, c.Args[2]); err != nil {
 			return err
 		}
 		if layout != f.field.Layout {
 			layout = ""
 		}
-		f.field = plan.Field{Type: wide(f.args[0].PlanType()), Layout: layout, Stored: stored}
+		f.field = plan.Field{Type: plan.Widened(f.args[0].PlanType()), Layout: layout, Stored: stored}
 	}
 	if err != nil {
 		return err

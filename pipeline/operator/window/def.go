@@ -87,7 +87,6 @@ func check(c *operator.Call) {
 	c.DeclareInexact(results...)
 	c.Step.Blocking = true
 	if ok && len(out) == len(c.In)+len(args) {
-		c.NeedsVersion3()
 		c.SetOutput(out)
 	}
 }
@@ -108,9 +107,6 @@ func checkCall(c *operator.Call, v lang.Value) *operator.Expr {
 	e := &operator.Expr{Text: text, Field: f.field, CanFail: slices.ContainsFunc(values, canFail), KeepsExact: f.aggregate != nil && f.aggregate.KeepsExact}
 	if f.aggregate == nil || !f.aggregate.IsCount() {
 		e.Reads = (&expr.Node{Args: values}).Fields()
-	}
-	if f.version4 {
-		c.NeedsVersion4()
 	}
 	c.CanReject(e.CanFail)
 	return e

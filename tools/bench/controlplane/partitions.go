@@ -18,7 +18,7 @@ import (
 )
 
 // hourlyPipeline has a trigger, a query and a table.
-const hourlyPipeline = `@language("0.5") @herd(` + measure.Herd + `) @partitioned(by=hour, since="2010-01-01") %s
+const hourlyPipeline = `@herd(` + measure.Herd + `) @partitioned(by=hour, since="2010-01-01") %s
 Scenario: Hourly
   @step("sql", on_error=fail)
     """

@@ -71,7 +71,7 @@ func writeProject(b *testing.B, dir, herd string, n, edit int) {
 		if i%10 == 0 {
 			step = edit
 		}
-		files[fmt.Sprintf("d%d/p%d.dsl", i/50, i)] = fmt.Sprintf("@language(\"0.5\") %s\nScenario: Table\n\n@step(\"sql\", on_error=fail)\n\"\"\"\n%s\n\"\"\"\n\n@sink(\"table://t%d\", on_error=fail)\n",
+		files[fmt.Sprintf("d%d/p%d.dsl", i/50, i)] = fmt.Sprintf("%s\nScenario: Table\n\n@step(\"sql\", on_error=fail)\n\"\"\"\n%s\n\"\"\"\n\n@sink(\"table://t%d\", on_error=fail)\n",
 			schedule, fmt.Sprintf(query, step), i)
 	}
 	for name, text := range files {

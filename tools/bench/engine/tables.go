@@ -31,7 +31,7 @@ func Tables(ctx context.Context, b *measure.Bench) (err error) {
 	onCluster := clusterQuery(ctx, c)
 	files := filepath.Join(b.Dir, "files")
 	for name := range tpchTables {
-		_, fileErr := runSQL(ctx, b, "--dir", w.data, "--language", "0.5", "--out", filepath.Join(files, name+".parquet"), "FROM "+name)
+		_, fileErr := runSQL(ctx, b, "--dir", w.data, "--out", filepath.Join(files, name+".parquet"), "FROM "+name)
 		_, tableErr := onCluster("--dir", w.data, "--out", "table://"+name, "FROM "+name)
 		if err := errors.Join(fileErr, tableErr); err != nil {
 			return err
@@ -46,7 +46,7 @@ func Tables(ctx context.Context, b *measure.Bench) (err error) {
 func clusterQuery(ctx context.Context, c *devcluster.Cluster) queryRunner {
 	return func(args ...string) (queryResult, error) {
 		before, beforeErr := measure.TreeCPU("/proc", c.Cmd.Process.Pid)
-		rows, runErr := c.CLI.Run(ctx, append([]string{"sql", "--herd", measure.Herd, "--language", "0.5"}, args...)...)
+		rows, runErr := c.CLI.Run(ctx, append([]string{"sql", "--herd", measure.Herd}, args...)...)
 		after, err := measure.TreeCPU("/proc", c.Cmd.Process.Pid)
 		return queryResult{rows, after.Minus(before).Total}, errors.Join(beforeErr, runErr, err)
 	}

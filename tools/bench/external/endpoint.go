@@ -43,7 +43,7 @@ func Endpoint(ctx context.Context, b *measure.Bench) (err error) {
 		theirs := "postgres://" + db.User + ":" + db.Password + "@" + db.Address + "/postgres?sslmode=require"
 		rows := measure.Pick(b, 5_000_000, 50_000)
 		sales := fmt.Sprintf(salesRows, rows)
-		if _, err := cluster.CLI.Run(ctx, "sql", sales, "--language", "0.5", "--dialect", "postgres", "--out", "table://sales", "--herd", "dev"); err != nil {
+		if _, err := cluster.CLI.Run(ctx, "sql", sales, "--dialect", "postgres", "--out", "table://sales", "--herd", "dev"); err != nil {
 			return err
 		}
 		if _, _, err := timePsql(ctx, theirs, "CREATE TABLE sales AS "+sales, "VACUUM ANALYZE sales", "CHECKPOINT"); err != nil {

@@ -140,7 +140,7 @@ func (e *etlBench) measureJob(ctx context.Context, job etlJob) (onThree float64,
 // buildJob returns the directory of a job's output, and its bundle.
 func (e *etlBench) buildJob(ctx context.Context, job etlJob, nodes int) (dir, bundle string, err error) {
 	dir = fmt.Sprint(job.name, "-", nodes)
-	dsl := fmt.Sprintf("@language(\"0.5\")\n@affinity(label=\"of-%d=true\")\nFeature: Job\n\n%s\n\n%s, name=\"result\", ACCESS\n", nodes, job.steps, job.sink)
+	dsl := fmt.Sprintf("@affinity(label=\"of-%d=true\")\nFeature: Job\n\n%s\n\n%s, name=\"result\", ACCESS\n", nodes, job.steps, job.sink)
 	dsl = strings.NewReplacer("DIRECTORY", dir, "ACCESS", `endpoint="`+e.endpoint+`", on_error=fail) @secret("store", as="auth")`).Replace(dsl)
 	bundle, err = e.build(ctx, dir, dsl)
 	return dir, bundle, err

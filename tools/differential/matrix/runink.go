@@ -13,7 +13,6 @@ import (
 
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/tools/duckdb"
 )
@@ -129,7 +128,7 @@ func (r *runink) run(ctx context.Context, query string) (_ []byte, err error) {
 			err = &queryError{crashed, fmt.Sprint("panic: ", v)}
 		}
 	}()
-	q := &compile.Query{File: "query", Text: query, Sink: "-", SinkFormat: "parquet", Language: lang.NewestVersion(), Dialect: r.dialect, Table: func(string) string { return "" }}
+	q := &compile.Query{File: "query", Text: query, Sink: "-", SinkFormat: "parquet", Dialect: r.dialect, Table: func(string) string { return "" }}
 	compiled, err := q.Compile(ctx, r.files.dir)
 	if err != nil {
 		return nil, &queryError{crashed, err.Error()}

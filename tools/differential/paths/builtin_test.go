@@ -1,14 +1,11 @@
 package paths
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/pipeline/compile"
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/tools/testenv"
 )
 
@@ -33,9 +30,7 @@ func TestBuiltinStepsCompareValues(t *testing.T) {
 		`@step("aggregate", key=[], n="count_distinct(v)", a="sum(v)", b="max(v) > '9 days'")`:                                    `{"n":3,"a":"P0M13DT172800S","b":true}`,
 		`@step("distinct", name=d, key=[v])` + "\n\n" + `@step("join", from=t, with=d, on=v, where="id > d_id", kind=semi)` + ids: `{"id":[3]}`,
 	} {
-		for _, v := range lang.Versions() {
-			e.expect(v, want, "", fileSource("in.parquet"), steps)
-		}
+		e.expect(want, "", fileSource("in.parquet"), steps)
 	}
 }
 
@@ -51,7 +46,7 @@ func TestBuiltinStepsKeepTypes(t *testing.T) {
 		`@step("window", by=["-id"], w="lead(s.w)")`,
 		`@step("aggregate", key=[], w="list(v)")` + "\n\n" + `@step("explode", field=w)`,
 	} {
-		e.expect(lang.NewestVersion(), `{"m":"P0M10DT0S"}`, "", fileSource("in.parquet"), steps,
+		e.expect(`{"m":"P0M10DT0S"}`, "", fileSource("in.parquet"), steps,
 			`@sink("file://copy.parquet")`, `@step("aggregate", name=m, key=[], m="max(w)")`)
 	}
 }
@@ -59,11 +54,11 @@ func TestBuiltinStepsKeepTypes(t *testing.T) {
 func TestStringKeepsTheTypeOfATime(t *testing.T) {
 	testenv.Needs(t, "DuckDB")
 	e := newEnv(t)
-	for value, want := range map[string]struct{ released, typed string }{
-		"DATE '2024-02-29'":                  {"2024-02-29T00:00:00Z", "2024-02-29"},
-		"TIMESTAMP '2024-02-29 09:30:00.5'":  {"2024-02-29T09:30:00.5Z", "2024-02-29 09:30:00.5"},
-		"TIME '09:30:00'":                    {"9h30m0s", "09:30:00"},
-		"TIMESTAMPTZ '2024-02-29 09:30:00Z'": {"2024-02-29T09:30:00Z", "2024-02-29T09:30:00Z"},
+	for value, want := range map[string]string{
+		"DATE '2024-02-29'":                  "2024-02-29",
+		"TIMESTAMP '2024-02-29 09:30:00.5'":  "2024-02-29 09:30:00.5",
+		"TIME '09:30:00'":                    "09:30:00",
+		"TIMESTAMPTZ '2024-02-29 09:30:00Z'": "2024-02-29T09:30:00Z",
 	} {
 		_, err := e.db.Query(fmt.Sprintf("COPY (SELECT 1 AS id, %s AS v) TO 'in.parquet'", value))
 		e.must(err)
@@ -73,23 +68,7 @@ func TestStringKeepsTheTypeOfATime(t *testing.T) {
 			`@step("aggregate", key=[], w="string(max(v))")`,
 			`@step("aggregate", key=[], w="max(string(v))")`,
 		} {
-			for _, v := range lang.Versions() {
-				text := want.released
-				if v.KeepsDeclaredTypes {
-					text = want.typed
-				}
-				e.expect(v, fmt.Sprintf(`{"w":%q}`, text), "", fileSource("in.parquet"), step, `@step("select", fields=[w])`)
-			}
-		}
-	}
-}
-
-func TestAListOfIntervalsWarnsIfItIsText(t *testing.T) {
-	e := newIntervals(t)
-	for _, v := range lang.Versions() {
-		e.must(e.runAs(v, fileSource("in.parquet"), `@step("aggregate", key=[], w="list(v)")`, fileSink("out.csv")))
-		if strings.Contains(e.warnings, "as text") == v.KeepsDeclaredTypes {
-			t.Errorf("language %s: got the warnings %q", v.Name, e.warnings)
+			e.expect(fmt.Sprintf(`{"w":%q}`, want), "", fileSource("in.parquet"), step, `@step("select", fields=[w])`)
 		}
 	}
 }
@@ -107,11 +86,9 @@ func TestBuiltinStepsRefuseToCompareText(t *testing.T) {
 		`@step("aggregate", key=[], m="mode(v)")`,
 		`@step("aggregate", key=[v], n="count()", subtotals=rollup)`,
 	} {
-		for _, v := range lang.Versions() {
-			err := e.runAs(v, fileSource("in.parquet"), step, fileSink("out.csv"))
-			if (symptomOf(err) == refused) != v.KeepsDeclaredTypes || err == nil && !strings.Contains(e.warnings, "compares text") {
-				t.Errorf("language %s, %s: got %v and the warnings %s", v.Name, step, err, e.warnings)
-			}
+		err := e.runBlocks(fileSource("in.parquet"), step, fileSink("out.csv"))
+		if symptomOf(err) != refused {
+			t.Errorf("%s: got %v", step, err)
 		}
 	}
 }
@@ -121,7 +98,7 @@ func TestStreamsKeepPersonalDataOutOfSortKeys(t *testing.T) {
 	e.must(e.writeFile("v.yaml", "{apiVersion: v3.1.0, kind: DataContract, schema: [{name: v, properties: [{name: v, "+
 		"logicalType: array, items: {logicalType: string}, tags: [pii]}]}]}"))
 	source := sourceBlock("t", `"file://in/*.jsonl", follow=true`) + ` @contract("v.yaml")`
-	err := e.runAs(lang.NewestVersion(), source, `@step("distinct", key=[v], within=1h)`, fileSink("out.jsonl"))
+	err := e.runBlocks(source, `@step("distinct", key=[v], within=1h)`, fileSink("out.jsonl"))
 	if symptomOf(err) != refused || !strings.Contains(err.Error(), "runink forget") {
 		t.Errorf("got %v", err)
 	}
@@ -130,26 +107,9 @@ func TestStreamsKeepPersonalDataOutOfSortKeys(t *testing.T) {
 func TestRulesCompareValues(t *testing.T) {
 	e := newIntervals(t)
 	for holds, want := range map[string]symptom{"v <= '10 days'": "", "s.w >= '1 day 12 hours'": "", "v != '240 hours'": failed} {
-		for _, v := range lang.Versions() {
-			err := e.runAs(v, fileSource("in.parquet")+fmt.Sprintf(` @quality("expression", holds=%q)`, holds), fileSink("out.csv"))
-			if symptomOf(err) != want {
-				t.Errorf("language %s, %s: got %v, want %q", v.Name, holds, err, want)
-			}
-		}
-	}
-}
-
-func TestComparisonsWithinPlanVersion4(t *testing.T) {
-	e := newIntervals(t)
-	ctx := compile.WithPlanLimit(t.Context(), func(context.Context) (int, error) { return compile.MinPlanLimit, nil })
-	for _, step := range []string{`@step("sort", by=[v])`, `@step("filter", where="v > '2 days'")`, `@step("aggregate", key=[v], m="max(v)")`} {
-		for language, want := range map[string]string{"0.4": "compares text", "0.5": "needs plan version 5"} {
-			dsl := strings.Replace(pipeline(fileSource("in.parquet"), step, fileSink("out.csv")), lang.NewestVersion().Name, language, 1)
-			r, err := compile.Source(ctx, e.dir, pipelineFile, []byte(dsl))
-			e.must(err)
-			if !strings.Contains(r.Diags.Render(), want) || (r.Plans != nil) != (language == "0.4") {
-				t.Errorf("language %s, %s: got %s, want %q", language, step, r.Diags.Render(), want)
-			}
+		err := e.runBlocks(fileSource("in.parquet")+fmt.Sprintf(` @quality("expression", holds=%q)`, holds), fileSink("out.csv"))
+		if symptomOf(err) != want {
+			t.Errorf("%s: got %v, want %q", holds, err, want)
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/runink/runink/internal/data/rewrite"
 	managed "github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/pipeline/rewriter"
 	"github.com/runink/runink/pipeline/tabledir"
@@ -83,7 +82,7 @@ func copyPlaces() []copyPlace {
 }
 
 func copies() []*variation {
-	return slices.Concat(each(copyPlaces(), copiedTo), each(copyPlaces(), copiedByOldestLanguage))
+	return each(copyPlaces(), copiedTo)
 }
 
 func (p copyPlace) holds(c column) bool {
@@ -97,13 +96,13 @@ func (p copyPlace) holds(c column) bool {
 	return c.spelled || p.store.provides(column{typ: c.typ.replace(asText)})
 }
 
-func (p copyPlace) write(e *env, v lang.Version, input []string, sink string) error {
+func (p copyPlace) write(e *env, input []string, sink string) error {
 	filters := [][]string{nil}
 	if p.appends {
 		filters = [][]string{{`@step("filter", where="id <= 2")`}, {`@step("filter", where="id > 2")`}}
 	}
 	for _, step := range filters {
-		if err := e.runAs(v, slices.Concat(input, step, []string{"@sink(" + sink + ", name=copy)"})...); err != nil {
+		if err := e.runBlocks(slices.Concat(input, step, []string{"@sink(" + sink + ", name=copy)"})...); err != nil {
 			return err
 		}
 	}
@@ -140,15 +139,15 @@ func (e *env) rewrite(pattern string, sink *plan.Block) error {
 	return nil
 }
 
-// route copies the input under a language version, and then queries the copy under the newest.
-func (p copyPlace) route(v lang.Version) *route {
+// route copies the input, and then queries the copy.
+func (p copyPlace) route() *route {
 	return &route{run: func(e *env, j job) error {
 		blocks, err := j.writeInput(e, "t")
 		if err != nil {
 			return err
 		}
 		sink, source := p.arguments(e)
-		if err := p.write(e, v, blocks, sink); err != nil {
+		if err := p.write(e, blocks, sink); err != nil {
 			return err
 		}
 		blocks = j.sourceBlocks(p.store, "t", source)
@@ -166,23 +165,11 @@ func (p copyPlace) route(v lang.Version) *route {
 // copiedTo queries Runink's own copy of the input.
 func copiedTo(p copyPlace) *variation {
 	v := &variation{name: "copied to " + p.name, limits: p.store, apply: func(_, b *job) bool {
-		b.route = p.route(lang.NewestVersion())
+		b.route = p.route()
 		return p.holds(b.column)
 	}}
 	if !p.store.file {
 		v.tier = p.store.tier
-	}
-	return v
-}
-
-// copiedByOldestLanguage covers the database types that language 0.4 writes as text, whose order is then not theirs.
-func copiedByOldestLanguage(p copyPlace) *variation {
-	v := copiedTo(p)
-	v.name += " by " + lang.Versions()[0].Name
-	v.apply = func(_, b *job) bool {
-		b.route = p.route(lang.Versions()[0])
-		isOrdered := b.probe == rankProbe || b.probe.name == "less"
-		return b.source == postgres && b.column.typ.is(orderedTexts...) && p.holds(b.column) && isOrdered
 	}
 	return v
 }

@@ -6,23 +6,22 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/testenv"
 )
 
-// These tests cover what the generators leave out: older language versions, and values that do not fit.
+// These tests cover what the generators leave out: values that do not fit.
 
 func fileSource(name string) string { return sourceBlock("t", `"file://`+name+`"`) }
 
 // expect compares the lines of a result, joined by spaces.
-func (e *env) expect(v lang.Version, want string, wantSymptom symptom, blocks ...string) {
+func (e *env) expect(want string, wantSymptom symptom, blocks ...string) {
 	e.t.Helper()
-	err := e.runAs(v, append(blocks, fileSink("out.jsonl"))...)
+	err := e.runBlocks(append(blocks, fileSink("out.jsonl"))...)
 	out, readErr := os.ReadFile(e.path("out.jsonl"))
 	if got := strings.Join(strings.Fields(string(out)), " "); got != want || symptomOf(err) != wantSymptom {
-		e.t.Errorf("language %s, %s\ngot %s (%v, %v), want %s", v.Name, blocks, got, err, readErr, want)
+		e.t.Errorf("%s\ngot %s (%v, %v), want %s", blocks, got, err, readErr, want)
 	}
 }
 
@@ -36,37 +35,17 @@ func TestCopiesKeepTheirMeaning(t *testing.T) {
 		{"in.jsonl", late, "o.tags[1]", `"a"`},
 		{"in.csv", "id,x\n1,2024-01-01 10:00:00\n", "x AT TIME ZONE 'Asia/Tokyo'", `"2024-01-01T01:00:00Z"`},
 	} {
-		for _, v := range lang.Versions() {
-			e.reset()
-			e.must(e.writeFile(tt.file, tt.text))
-			from := tt.file
-			for _, to := range []string{"a.parquet", "b.arrow", "c.avro", "d.parquet"} {
-				e.must(e.runAs(v, fileSource(from), fileSink(to)))
-				from = to
-			}
-			e.must(e.runAs(v, fileSource(tt.file), fileSink("e.csv")))
-			for _, file := range []string{tt.file, "a.parquet", "b.arrow", "c.avro", "d.parquet", "e.csv"} {
-				if file == "e.csv" && tt.file == "in.jsonl" && !v.KeepsDeclaredTypes { // It holds JSON, which counts from 0.
-					continue
-				}
-				e.expect(v, `{"v":`+tt.want+"}", "", fileSource(file), sqlBlock("q", "SELECT "+tt.value+" AS v FROM t WHERE id = 1"))
-			}
+		e.reset()
+		e.must(e.writeFile(tt.file, tt.text))
+		from := tt.file
+		for _, to := range []string{"a.parquet", "b.arrow", "c.avro", "d.parquet"} {
+			e.must(e.runBlocks(fileSource(from), fileSink(to)))
+			from = to
 		}
-	}
-}
-
-func TestReleasedQueriesOnJSON(t *testing.T) {
-	testenv.Needs(t, "DuckDB")
-	e := newEnv(t)
-	e.must(e.writeFile("in.tsv", "flat\tlists\n"+`{"a":1}`+"\t"+`{"a":[5]}`+"\n"))
-	e.must(e.writeFile("in.jsonl", `{"o":{"at":"09:30:00"}}`))
-	for _, tt := range []struct{ source, value, want string }{
-		{`"file://in.tsv"`, "flat::text", `"{\"a\":1}"`},
-		{`"file://in.tsv"`, "lists.absent", "null"},
-		{`"file://in.tsv", types=["lists=json"]`, "lists.a[0]", "5"},
-		{`"file://in.jsonl"`, "substr(o.at, 1, 2)", `"09"`},
-	} {
-		e.expect(lang.Versions()[0], `{"v":`+tt.want+"}", "", sourceBlock("t", tt.source), sqlBlock("q", "SELECT "+tt.value+" AS v FROM t"))
+		e.must(e.runBlocks(fileSource(tt.file), fileSink("e.csv")))
+		for _, file := range []string{tt.file, "a.parquet", "b.arrow", "c.avro", "d.parquet", "e.csv"} {
+			e.expect(`{"v":`+tt.want+"}", "", fileSource(file), sqlBlock("q", "SELECT "+tt.value+" AS v FROM t WHERE id = 1"))
+		}
 	}
 }
 
@@ -75,15 +54,13 @@ func TestOrderOfGuessedText(t *testing.T) {
 	e := newEnv(t)
 	e.must(e.writeFile("in.csv", "x\n9.5\n0.10000000000000001\n10.5\n"))
 	for _, step := range []string{sqlBlock("q", "SELECT max(x) FROM t"), sqlBlock("q", "SELECT x FROM t WHERE x > '2'"), `@step("sort", by=[x])`} {
-		for _, v := range lang.Versions() {
-			err := e.runAs(v, fileSource("in.csv"), step, fileSink("out.csv"))
-			if (symptomOf(err) == refused) != v.KeepsDeclaredTypes || err == nil && !strings.Contains(e.warnings, "could not infer") {
-				t.Errorf("language %s, %s: got %v and the warnings %s", v.Name, step, err, e.warnings)
-			}
-			e.must(e.runAs(v, sourceBlock("t", `"file://in.csv", types=["x=string"]`), step, fileSink("out.csv")))
+		err := e.runBlocks(fileSource("in.csv"), step, fileSink("out.csv"))
+		if symptomOf(err) != refused {
+			t.Errorf("%s: got %v", step, err)
 		}
+		e.must(e.runBlocks(sourceBlock("t", `"file://in.csv", types=["x=string"]`), step, fileSink("out.csv")))
 	}
-	e.expect(lang.NewestVersion(), `{"v":10.5}`, "", fileSource("in.csv"), sqlBlock("q", "SELECT max(x::double) AS v FROM t"))
+	e.expect(`{"v":10.5}`, "", fileSource("in.csv"), sqlBlock("q", "SELECT max(x::double) AS v FROM t"))
 }
 
 // writeContract declares the column v.
@@ -103,7 +80,7 @@ func TestSinksRejectOnlyMisfits(t *testing.T) {
 		if err := e.run(pipeline(fileSource("in.jsonl")+` @contract("v.yaml")`, fileSink(file)), local.Options{}); symptomOf(err) != rejected {
 			t.Errorf("%s: got %v", file, err)
 		}
-		e.expect(lang.NewestVersion(), good, "", fileSource(file))
+		e.expect(good, "", fileSource(file))
 	}
 }
 
@@ -113,7 +90,7 @@ func TestDurationReadsIntervals(t *testing.T) {
 	_, err := e.db.Query("COPY (SELECT unnest(['2 days 1.5 seconds', '1 month', '0 days'])::INTERVAL AS v) TO 'in.parquet'")
 	e.must(err)
 	e.writeContract("string", "runinkShape", "duration")
-	e.expect(lang.NewestVersion(), `{"v":"48h0m1.5s"} {"v":"0s"}`, rejected, fileSource("in.parquet")+` @contract("v.yaml")`)
+	e.expect(`{"v":"48h0m1.5s"} {"v":"0s"}`, rejected, fileSource("in.parquet")+` @contract("v.yaml")`)
 }
 
 func TestPythonReturnsNestedObjects(t *testing.T) {
@@ -131,7 +108,7 @@ def f(rows):
 `))
 	const want = `{"v":{"n":2,"u":["00000000-0000-0000-0000-000000000001",null],"m":{"k":"2024-02-29"},"j":{"x":1},"e":"a","l":[{"p":1},{"p":2}]}} {"v":null}`
 	step := `@step("s.py:f", input=[items], output="v.yaml", processes=1, python="` + pyarrow.interpreter(e) + `")`
-	e.expect(lang.NewestVersion(), want, rejected, fileSource("in.jsonl"), step, sqlBlock("q", "SELECT v FROM f"))
+	e.expect(want, rejected, fileSource("in.jsonl"), step, sqlBlock("q", "SELECT v FROM f"))
 }
 
 // Runink writes a float such as 2^63 without a fraction or an exponent.
@@ -144,7 +121,7 @@ func TestNestedFloatsThatLookLikeIntegers(t *testing.T) {
 	} {
 		e.must(e.writeFile("in.jsonl", `{"v":[0.5,null],"s":{"a":0.5}}`+"\n"+fmt.Sprintf(`{"v":[%s],"s":{"a":%[1]s}}`, number)))
 		query := sqlBlock("q", "SELECT DISTINCT typeof(v[1]) AS v, typeof(s.a) AS s FROM t")
-		e.expect(lang.NewestVersion(), fmt.Sprintf(`{"v":%q,"s":%[1]q}`, want), "", fileSource("in.jsonl"), query)
+		e.expect(fmt.Sprintf(`{"v":%q,"s":%[1]q}`, want), "", fileSource("in.jsonl"), query)
 	}
 }
 
@@ -159,12 +136,6 @@ func TestContractLimitsDigits(t *testing.T) {
 		e.must(e.writeFile("in.csv", "id,v\n1,"+tt.largest+"\n2,"+tt.tooLarge+"\n3,\n"))
 		e.must(e.writeStandardContract(`logicalType: number, physicalType: "` + tt.physicalType + `"`))
 		blocks := []string{fileSource("in.csv") + ` @contract("v.yaml")`, sqlBlock("q", "SELECT v::text AS v FROM t")}
-		for _, v := range lang.Versions() {
-			if v.KeepsDeclaredTypes {
-				e.expect(v, `{"v":"`+tt.largest+`"} {"v":null}`, rejected, blocks...)
-			} else {
-				e.expect(v, `{"v":"`+tt.largest+`"} {"v":"`+tt.tooLarge+`"} {"v":null}`, "", blocks...)
-			}
-		}
+		e.expect(`{"v":"`+tt.largest+`"} {"v":null}`, rejected, blocks...)
 	}
 }

@@ -68,7 +68,7 @@ func sweepPaths(c column) []testCase {
 		return cases
 	}
 	add(nil, nil, direct, probes)
-	cases = slices.Concat(cases, replicas(c), measurements(c), upgrades(c))
+	cases = slices.Concat(cases, replicas(c), measurements(c))
 	add(csv, iceberg, direct, probesNamed("copy"))
 	add(postgres, iceberg, direct, probesNamed("copy"))
 	add(nil, nil, checkpointed, probesNamed("carry", "group", "max"))

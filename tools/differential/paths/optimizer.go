@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/runink/runink/pipeline/compile"
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
@@ -98,7 +97,7 @@ func asLargeTable(disabled ...rules.Rule) *route {
 
 func (j job) largeQuery(disabled ...rules.Rule) *compile.Query {
 	return &compile.Query{
-		File: "q.sql", Text: j.probe.query(j.column), Language: lang.NewestVersion(), Sink: "out." + j.sink.name,
+		File: "q.sql", Text: j.probe.query(j.column), Sink: "out." + j.sink.name,
 		Table:         func(string) string { return "in." + j.source.name },
 		Statistics:    func() logical.Statistics { return largeTable{} },
 		DisabledRules: disabled,

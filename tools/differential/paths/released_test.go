@@ -15,7 +15,6 @@ import (
 
 	parquetgo "github.com/parquet-go/parquet-go"
 
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/tools/differential/known"
 	"github.com/runink/runink/tools/e2e/processes"
@@ -23,8 +22,7 @@ import (
 	"github.com/runink/runink/tools/testenv"
 )
 
-// TestResultsOfThePreviousRelease runs each query of released.txt on each type, without a language version. Whatever the
-// release wrote must stay the same, except for the wrong results that corrected.txt lists.
+// TestResultsOfThePreviousRelease runs each query of released.txt on each type. Whatever the release wrote must stay the same.
 //
 //test:covers pipeline/sql pipeline/logical pipeline/infer
 func TestResultsOfThePreviousRelease(t *testing.T) {
@@ -37,10 +35,9 @@ func TestResultsOfThePreviousRelease(t *testing.T) {
 		}
 	}
 	for _, class := range r.differences.Classes() {
-		t.Logf("%s: %s", class, r.differences[class])
+		t.Errorf("%s: %s", class, r.differences[class])
 	}
 	t.Logf("%d of %d results differ", len(r.differences), r.compared)
-	r.must(r.differences.Check("testdata/corrected.txt", *update))
 }
 
 //test:covers pipeline/format/parquet pipeline/format/avro
@@ -51,12 +48,44 @@ func TestDurationsInFilesOfThePreviousRelease(t *testing.T) {
 	for _, file := range []string{"spans.parquet", "spans.avro"} {
 		_, err := r.output("sql", "SELECT b, b - a AS d FROM read('in.csv')", "--out", file)
 		r.must(err)
-		for _, v := range lang.Versions() {
-			r.expect(v, `{"h":10}`, "", fileSource(file), longest)
-		}
-		r.must(r.runAs(lang.NewestVersion(), fileSource("in.csv"), sqlBlock("q", "SELECT b, hour(b) || 'h0m0s' AS d FROM t"), fileSink(file)))
-		r.expect(lang.NewestVersion(), `{"h":9}`, "", fileSource(file), longest)
+		r.expect(`{"h":10}`, "", fileSource(file), longest)
+		r.must(r.runBlocks(fileSource("in.csv"), sqlBlock("q", "SELECT b, hour(b) || 'h0m0s' AS d FROM t"), fileSink(file)))
+		r.expect(`{"h":9}`, "", fileSource(file), longest)
 	}
+}
+
+// The release writes these files and tables in its default language, which has other types.
+//
+//test:covers pipeline/format pipeline/infer
+func TestDirectoryWithFilesOfThePreviousRelease(t *testing.T) {
+	r := newRelease(t)
+	orders := r.addOrders()
+	const intervals = `@step("select", fields=[i])`
+	for _, extension := range []string{"parquet", "avro", "arrow", "csv", "jsonl"} {
+		for _, names := range [][]string{{"a.", "b."}, {"b.", "a."}} {
+			r.reset()
+			r.runInRelease(orders, intervals, fileSink("days/"+names[0]+extension))
+			r.must(r.runBlocks(orders, intervals, fileSink("days/"+names[1]+extension)))
+			query := sqlBlock("q", "SELECT count(DISTINCT i) AS n, max(i) AS i FROM t")
+			r.expect(`{"n":2,"i":"P0M10DT0S"}`, "", fileSource("days/*."+extension), query)
+		}
+	}
+}
+
+//test:covers connectors/iceberg
+func TestIcebergTableOfThePreviousRelease(t *testing.T) {
+	r := newRelease(t)
+	orders := r.addOrders()
+	table, _ := icebergCopy.arguments(r.env)
+	sink := "@sink(" + table + ")"
+	r.runInRelease(orders, sink)
+	err := r.runBlocks(orders, sink)
+	if err == nil || !strings.HasSuffix(err.Error(), "another form: raw is BLOB, tags is VARCHAR[]") {
+		t.Errorf("got %v", err)
+	}
+	r.must(r.runBlocks(orders, `@step("derive", raw="string(raw)", tags="string(tags)")`, sink))
+	query := sqlBlock("q", "SELECT count(*) AS n, count(DISTINCT (i, r, raw, tags::text)) AS d, max(i) AS i, max(r) AS r FROM t")
+	r.expect(`{"n":4,"d":2,"i":"P0M10DT0S","r":0.2}`, "", sourceBlock("t", table), query)
 }
 
 type release struct {
@@ -83,8 +112,16 @@ func (r *release) output(args ...string) ([]byte, error) {
 	return cmd.CombinedOutput()
 }
 
+func (r *release) runInRelease(blocks ...string) {
+	r.t.Helper()
+	r.must(r.writeFile(pipelineFile, pipeline(blocks...)))
+	if out, err := r.output("run", "--local", pipelineFile); err != nil {
+		r.t.Fatalf("%v\n%s", err, out)
+	}
+}
+
 func (r *release) compare(c column, s *store) {
-	j, err := path{c, s, nil, direct, &probe{sql: "SELECT id, id AS v FROM t", applies: anyType}}.prepare(r.env, finiteTimes) // The release has no infinities.
+	j, err := path{c, s, nil, direct, &probe{sql: "SELECT id, id AS v FROM t", applies: anyType}}.prepare(r.env)
 	if c.spelled {
 		j, err = path{c, s, nil, direct, rankProbe}.prepare(r.env)
 	}
@@ -118,7 +155,7 @@ const linesPerQuery = 7
 // queryPipeline gives each query a sink, and drops the rows that fail.
 func queryPipeline(source string, queries []string) string {
 	var dsl strings.Builder
-	dsl.WriteString("Scenario: released\n\n" + sourceBlock("t", source) + "\n\n@dlq(\"file://dropped.jsonl\")\n\n")
+	dsl.WriteString("@language(\"0.5\")\nScenario: released\n\n" + sourceBlock("t", source) + "\n\n@dlq(\"file://dropped.jsonl\")\n\n")
 	for i, query := range queries {
 		if strings.HasPrefix(query, "(") || strings.Contains(query, "UNION") || !strings.Contains(query, "FROM t") {
 			query += " FROM t"

@@ -15,7 +15,6 @@ import (
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine/stock"
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/pipeline/scripttest"
 )
@@ -37,9 +36,8 @@ func sqlBlock(name, query string) string {
 
 func fileSink(name string) string { return `@sink("file://` + name + `")` }
 
-// pipeline returns a pipeline in the newest language version, because the older ones keep their old results.
 func pipeline(blocks ...string) string {
-	return fmt.Sprintf("@language(%q)\nScenario: paths\n\n%s\n\n@dlq(\"file://%s\")\n", lang.NewestVersion().Name, strings.Join(blocks, "\n\n"), deadLetterFile)
+	return fmt.Sprintf("Scenario: paths\n\n%s\n\n@dlq(\"file://%s\")\n", strings.Join(blocks, "\n\n"), deadLetterFile)
 }
 
 // run runs a pipeline in this process.
@@ -49,9 +47,7 @@ func (e *env) run(dsl string, options local.Options) error {
 	})
 }
 
-func (e *env) runAs(v lang.Version, blocks ...string) error {
-	return e.run(strings.Replace(pipeline(blocks...), lang.NewestVersion().Name, v.Name, 1), local.Options{})
-}
+func (e *env) runBlocks(blocks ...string) error { return e.run(pipeline(blocks...), local.Options{}) }
 
 func (e *env) compileAndRun(text string, options local.Options, compileText func(context.Context) (*compile.Result, error)) error {
 	return e.observe(text, func(ctx context.Context) (err error) {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -45,55 +44,41 @@ func (e *env) expectInfinitiesRejected(err error) {
 func TestCopiesKeepInfinities(t *testing.T) {
 	for typ, finite := range map[string]string{"DATE": "2024-02-29", "TIMESTAMP": "2024-02-29 00:00:00", "TIMESTAMP_NS": "2024-02-29 00:00:00"} {
 		e := newInfinities(t, typ)
-		for _, v := range lang.Versions() {
-			e.must(e.runAs(v, fileSource("in.parquet"), fileSink("copy.arrow")))
-			e.must(e.runAs(v, fileSource("copy.arrow"), fileSink("out.parquet")))
-			e.expectInDuckDB(finite, "infinity", "-infinity")
-		}
+		e.must(e.runBlocks(fileSource("in.parquet"), fileSink("copy.arrow")))
+		e.must(e.runBlocks(fileSource("copy.arrow"), fileSink("out.parquet")))
+		e.expectInDuckDB(finite, "infinity", "-infinity")
 	}
 }
 
-func TestLanguage04HasFiniteNanoseconds(t *testing.T) {
+func TestExtremeNanosecondsAreInfinite(t *testing.T) {
 	e := newInfinities(t, "TIMESTAMP_NS")
-	for _, v := range lang.Versions() {
-		want := `{"y":2024} {"y":2262} {"y":1677}`
-		if v.KeepsDeclaredTypes {
-			want = `{"y":2024} {"y":null} {"y":null}`
-		}
-		e.expect(v, want, "", fileSource("in.parquet"), sqlBlock("q", "SELECT year(v) AS y FROM t"))
-	}
+	const want = `{"y":2024} {"y":null} {"y":null}`
+	e.expect(want, "", fileSource("in.parquet"), sqlBlock("q", "SELECT year(v) AS y FROM t"))
 }
 
 func TestStepsNeverComputeWithInfinities(t *testing.T) {
 	e := newInfinities(t, "DATE")
-	for _, v := range lang.Versions() {
-		const kept = `{"w":"2024-03-01"} {"w":"infinity"} {"w":"-infinity"}`
-		e.expect(v, kept, "", fileSource("in.parquet"), `@step("derive", w="date(v + duration('24h'))")`, `@step("select", fields=[w])`)
-		for _, expression := range []string{"year(v)", "toUnix(v)", "v - v", "daysBetween(date('2024-01-01'), v)", "format(v, '2006')"} {
-			err := e.runAs(v, fileSource("in.parquet"), fmt.Sprintf(`@step("derive", w=%q)`, expression), fileSink("out.csv"))
-			if err == nil || !strings.Contains(err.Error(), "an infinite date or timestamp") {
-				t.Errorf("language %s, %s: got %v", v.Name, expression, err)
-			}
+	const kept = `{"w":"2024-03-01"} {"w":"infinity"} {"w":"-infinity"}`
+	e.expect(kept, "", fileSource("in.parquet"), `@step("derive", w="date(v + duration('24h'))")`, `@step("select", fields=[w])`)
+	for _, expression := range []string{"year(v)", "toUnix(v)", "v - v", "daysBetween(date('2024-01-01'), v)", "format(v, '2006')"} {
+		err := e.runBlocks(fileSource("in.parquet"), fmt.Sprintf(`@step("derive", w=%q)`, expression), fileSink("out.csv"))
+		if err == nil || !strings.Contains(err.Error(), "an infinite date or timestamp") {
+			t.Errorf("%s: got %v", expression, err)
 		}
 	}
 }
 
-func TestTextFilesHaveInfinitiesFromLanguage05(t *testing.T) {
+func TestTextFilesHaveInfinities(t *testing.T) {
 	e := newInfinities(t, "DATE")
 	e.must(e.writeFile("in.csv", "v,word\ninfinity,infinity\n2024-02-29,soon\n"))
-	for _, v := range lang.Versions() {
-		want := `{"v":"VARCHAR","word":"VARCHAR"}`
-		if v.KeepsDeclaredTypes {
-			want = `{"v":"DATE","word":"VARCHAR"}`
-		}
-		e.expect(v, want, "", fileSource("in.csv"), sqlBlock("q", "SELECT typeof(v) AS v, typeof(word) AS word FROM t LIMIT 1"))
-	}
+	const want = `{"v":"DATE","word":"VARCHAR"}`
+	e.expect(want, "", fileSource("in.csv"), sqlBlock("q", "SELECT typeof(v) AS v, typeof(word) AS word FROM t LIMIT 1"))
 }
 
 func TestAvroRejectsInfinities(t *testing.T) {
 	e := newInfinities(t, "TIMESTAMP")
 	for _, value := range []string{"v", "v::date", "[{'a': v}]"} {
-		e.expectInfinitiesRejected(e.runAs(lang.NewestVersion(), fileSource("in.parquet"), sqlBlock("q", "SELECT "+value+" AS v FROM t"), fileSink("out.avro")))
+		e.expectInfinitiesRejected(e.runBlocks(fileSource("in.parquet"), sqlBlock("q", "SELECT "+value+" AS v FROM t"), fileSink("out.avro")))
 	}
 }
 
@@ -104,7 +89,7 @@ func TestPythonRejectsInfinities(t *testing.T) {
 	e.must(err)
 	step, err := e.pythonStep("echo", contract)
 	e.must(err)
-	e.expectInfinitiesRejected(e.runAs(lang.NewestVersion(), fileSource("in.parquet"), step, fileSink("out.csv")))
+	e.expectInfinitiesRejected(e.runBlocks(fileSource("in.parquet"), step, fileSink("out.csv")))
 }
 
 func TestCopiesOfListsBeyondFourDigitYears(t *testing.T) {
@@ -112,8 +97,8 @@ func TestCopiesOfListsBeyondFourDigitYears(t *testing.T) {
 		e := newInfinities(t, typ)
 		e.copyTo("in.parquet", "SELECT id, v::"+typ+" AS v FROM (VALUES (1, '12345-01-02'), (2, '0044-03-15 (BC)'), (3, '0001-01-01 (BC)')) t(id, v)")
 		for _, file := range []string{"copy.parquet", "copy.arrow", "copy.avro"} {
-			e.must(e.runAs(lang.NewestVersion(), fileSource("in.parquet"), sqlBlock("q", "SELECT id, [v] AS l FROM t"), fileSink(file)))
-			e.must(e.runAs(lang.NewestVersion(), fileSource(file), sqlBlock("q", "SELECT id, l[1] AS v FROM t"), fileSink("out.parquet")))
+			e.must(e.runBlocks(fileSource("in.parquet"), sqlBlock("q", "SELECT id, [v] AS l FROM t"), fileSink(file)))
+			e.must(e.runBlocks(fileSource(file), sqlBlock("q", "SELECT id, l[1] AS v FROM t"), fileSink("out.parquet")))
 			e.expectInDuckDB("12345-01-02"+clock, "0044-03-15 (BC)"+clock, "0001-01-01 (BC)"+clock)
 		}
 	}
@@ -122,7 +107,7 @@ func TestCopiesOfListsBeyondFourDigitYears(t *testing.T) {
 func TestMembersBeyondFourDigitYears(t *testing.T) {
 	e := newInfinities(t, "DATE")
 	e.copyTo("in.parquet", "SELECT 1 AS id, {'d': DATE '12345-01-02', 't': TIMESTAMP '0044-03-15 (BC) 12:00:00'} AS s")
-	e.must(e.runAs(lang.NewestVersion(), fileSource("in.parquet"), sqlBlock("q", "SELECT id, concat(s.d, ' and ', s.t) AS v FROM t"), fileSink("out.parquet")))
+	e.must(e.runBlocks(fileSource("in.parquet"), sqlBlock("q", "SELECT id, concat(s.d, ' and ', s.t) AS v FROM t"), fileSink("out.parquet")))
 	e.expectInDuckDB("12345-01-02 and 0044-03-15 (BC) 12:00:00")
 }
 
@@ -130,34 +115,30 @@ func TestDateOfTextIsTheWrittenDate(t *testing.T) {
 	e := newInfinities(t, "DATE")
 	e.must(e.writeFile("in.csv", "day\n2024-02-29\n"))
 	for _, value := range []string{"date(day || ' 24:00')", "(day || 'T24:00:00')::date", "try_cast(day || ' 23:30-05' AS date)", "date('2024-02-29T24:00')"} {
-		for _, v := range lang.Versions() {
-			e.expect(v, `{"v":"2024-02-29"}`, "", fileSource("in.csv"), sqlBlock("q", "SELECT "+value+" AS v FROM t"))
-		}
+		e.expect(`{"v":"2024-02-29"}`, "", fileSource("in.csv"), sqlBlock("q", "SELECT "+value+" AS v FROM t"))
 	}
 }
 
 func TestParquetHoldsNegativeMonthsAndDays(t *testing.T) {
 	e := newInfinities(t, "DATE")
 	query := sqlBlock("q", "SELECT id, ['-1 year -2 days', '1 month -1 day 00:00:01.5', '-1 hour'][id]::interval AS v FROM t")
-	if err := e.runAs(lang.NewestVersion(), fileSource("in.parquet"), query, fileSink("out.parquet")); symptomOf(err) != rejected {
+	if err := e.runBlocks(fileSource("in.parquet"), query, fileSink("out.parquet")); symptomOf(err) != rejected {
 		t.Errorf("got %v, want the negative hour to be rejected", err)
 	}
 	e.expectInDuckDB("-1 year -2 days", "1 month -1 day 00:00:01.5")
-	e.expect(lang.NewestVersion(), `{"v":"P-12M-2DT0S"} {"v":"P1M-1DT1.5S"}`, "", fileSource("out.parquet"), sqlBlock("q", "SELECT v FROM t"))
+	e.expect(`{"v":"P-12M-2DT0S"} {"v":"P1M-1DT1.5S"}`, "", fileSource("out.parquet"), sqlBlock("q", "SELECT v FROM t"))
 }
 
 func TestBucketOfDateKeepsTheTimeOfItsOrigin(t *testing.T) {
 	e := newInfinities(t, "DATE")
 	query := sqlBlock("q", "SELECT time_bucket(INTERVAL 2 DAY, v, TIMESTAMP '2024-02-28 06:00')::text AS v FROM t LIMIT 1")
-	for _, v := range lang.Versions() {
-		e.expect(v, `{"v":"2024-02-28 06:00:00"}`, "", fileSource("in.parquet"), query)
-	}
+	e.expect(`{"v":"2024-02-28 06:00:00"}`, "", fileSource("in.parquet"), query)
 }
 
 func TestEdgesOfTimeFunctions(t *testing.T) {
 	e := newInfinities(t, "DATE")
 	const series = "SELECT count(*) AS n FROM t, generate_series(TIMESTAMP '2024-01-01', TIMESTAMP 'infinity', INTERVAL 1 DAY) WHERE false"
-	e.expect(lang.NewestVersion(), "", refused, fileSource("in.parquet"), sqlBlock("q", series))
-	e.expect(lang.NewestVersion(), `{"v":"infinity"}`, "", fileSource("in.parquet"), sqlBlock("q", "SELECT v + 2147483647 AS v FROM t WHERE id = 2"))
-	e.expect(lang.NewestVersion(), `{"y":"43"}`, "", fileSource("in.parquet"), sqlBlock("q", "SELECT strftime(DATE '-0043-03-15', '%y') AS y FROM t LIMIT 1"))
+	e.expect("", refused, fileSource("in.parquet"), sqlBlock("q", series))
+	e.expect(`{"v":"infinity"}`, "", fileSource("in.parquet"), sqlBlock("q", "SELECT v + 2147483647 AS v FROM t WHERE id = 2"))
+	e.expect(`{"y":"43"}`, "", fileSource("in.parquet"), sqlBlock("q", "SELECT strftime(DATE '-0043-03-15', '%y') AS y FROM t LIMIT 1"))
 }

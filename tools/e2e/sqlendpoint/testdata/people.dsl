@@ -1,4 +1,3 @@
-@language("0.5")
 Scenario: Load the people
 
   @source("file://people.csv", on_error=fail) @contract("people.odcs.yaml")

@@ -1,1 +1,1 @@
-version = "0.4.1-dev"
+version = "0.5.1-dev"

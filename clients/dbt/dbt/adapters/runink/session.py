@@ -92,7 +92,7 @@ class Session:
 
     def _sql(self, sql: str, inputs: Mapping[str, pa.Table], *flags: str) -> bytes:
         with _query_file(sql) as query:
-            args = ["sql", f"--file={query}", "--language=0.5", f"--dialect={self._dialect}", *flags]
+            args = ["sql", f"--file={query}", f"--dialect={self._dialect}", *flags]
             for number, (name, rows) in enumerate(inputs.items()):
                 file = str(query.with_name(f"{number}.arrow"))
                 with pa.ipc.new_stream(file, rows.schema) as writer:
