@@ -113,6 +113,11 @@ func shellQuotePath(s string) string {
 	if strings.HasPrefix(s, "-") {
 		s = "./" + s
 	}
+	return shellQuote(s)
+}
+
+// shellQuote quotes a word of a shell command.
+func shellQuote(s string) string {
 	plain := func(r rune) bool {
 		return unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("-_./+,:@%", r)
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/lang/projectroot"
@@ -53,12 +52,7 @@ the target's herd, and the pipelines and columns downstream that a change breaks
 			if err != nil {
 				return err
 			}
-			var r *compile.Result
-			if local := (streamFlags{state: c.Flag("state").Value.String()}); local.state != "" {
-				r, err = local.compile(c.Context(), c.ErrOrStderr(), args[0], false)
-			} else {
-				r, err = compileForCluster(compile.WithInferredSources(withUpstreamTables(c.Context(), c, args[0]), earlierColumnsForPlan(c)), c.ErrOrStderr(), args[0])
-			}
+			r, err := plansOfNextRun(c, args[0])
 			if err != nil {
 				return err
 			}

@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -27,6 +25,25 @@ func addStateFlags(c *cobra.Command) {
 For a streaming pipeline, the output also shows which state a run would keep, start afresh or lose.`
 	c.Flags().String("state", "", "checkpoint directory of a local run, to compare with instead of the cluster's checkpoint")
 	c.Flags().StringArrayP("param", "p", nil, "parameter for the checkpoint comparison, as NAME=VALUE (repeatable)")
+}
+
+// plansOfNextRun returns the plans that `runink run` would use for the scenarios of a file.
+func plansOfNextRun(c *cobra.Command, file string) (*compile.Result, error) {
+	if f := (streamFlags{state: c.Flag("state").Value.String()}); f.state != "" {
+		chooser := planChooser{c: c, file: file, checkpoints: f.localCheckpoints()}
+		return chooser.chooseAll(c.Context(), func() (*compile.Result, error) { return f.compile(c.Context(), c.ErrOrStderr(), file, false) })
+	}
+	compare := func(_ context.Context, req *v1.CompareStreamRequest) (*v1.CompareStreamResponse, error) {
+		if online, err := usesCluster(c); !online {
+			return nil, err
+		}
+		return requestComparison(c, req)
+	}
+	ctx := withUpstreamTables(c.Context(), c, file)
+	chooser := planChooser{c: c, file: file, checkpoints: clusterCheckpoints{compare: compare, herd: c.Flag("herd").Value.String()}, forCluster: true}
+	return chooser.chooseAll(ctx, func() (*compile.Result, error) {
+		return compileForCluster(compile.WithInferredSources(ctx, earlierColumnsForPlan(c)), c.ErrOrStderr(), file)
+	})
 }
 
 // deliveryGuarantee describes a sink's delivery guarantee. It returns "" for other blocks and for plain batch
@@ -103,22 +120,15 @@ func compareLocal(p *plan.Plan, params map[string]string, dir string) (*v1.Compa
 }
 
 func compareInCluster(c *cobra.Command, p *plan.Plan, params map[string]string) (*v1.CompareStreamResponse, error) {
-	req := &v1.CompareStreamRequest{Name: p.Name}
-	var err error
-	if req.Herd, err = herdToQuery(c, p.Herd); req.Herd == "" {
+	herd, err := herdToQuery(c, p.Herd)
+	if herd == "" {
 		return nil, err
 	}
 	layout, err := layoutOf(p, params)
 	if err != nil {
 		return nil, err
 	}
-	for _, block := range slices.Sorted(maps.Keys(layout.States)) {
-		req.States = append(req.States, &v1.BlockLayout{Block: block, Shape: layout.States[block].Shape, Fields: layout.States[block].Fields})
-	}
-	for _, block := range slices.Sorted(maps.Keys(layout.Outputs)) {
-		req.Outputs = append(req.Outputs, &v1.OutputLayout{Block: block, Uri: layout.Outputs[block].URI, Columns: layout.Outputs[block].Columns})
-	}
-	return requestComparison(c, req)
+	return requestComparison(c, comparisonOf(herd, p.Name, layout))
 }
 
 // earlierColumnsForPlan returns a function that looks up the sources' columns in the cluster's last checkpoint. If

@@ -17,9 +17,11 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/migrate"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
 	"github.com/runink/runink/pipeline/bundle"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/infer"
 )
@@ -210,7 +212,10 @@ func submitRun(c *cobra.Command, api *apiclient.Client, req *v1.SubmitRunRequest
 func prepareRun(c *cobra.Command, api *apiclient.Client, file string, f runFlags, adapt func(p *plan.Plan, params, inputs map[string]string) error) (*v1.SubmitRunRequest, error) {
 	open := func() (*bundleFile, error) {
 		ctx := withClusterTables(c.Context(), c, f.herd)
-		return openBundle(f.stream.keepColumns(ctx, f.reread, earlierColumnsInCluster(ctx, api, f.herd)), c.ErrOrStderr(), file, f.scenario, f.archs)
+		if filepath.Ext(file) != ".dsl" {
+			return openBundle(file, f)
+		}
+		return buildForRun(ctx, c, api, file, f)
 	}
 	return prepareBundle(c, api, filepath.Dir(file), open, f, adapt)
 }
@@ -392,16 +397,33 @@ type bundleFile struct {
 	close func()
 }
 
-// openBundle opens a bundle, or builds one from a .dsl file in a temporary directory.
-func openBundle(ctx context.Context, stderr io.Writer, file, scenario string, archs []string) (*bundleFile, error) {
-	if filepath.Ext(file) != ".dsl" {
-		if archs != nil {
-			return nil, errs.E(errs.Invalid, "open bundle", "%s is already built", file).WithField("--arch").WithHint("pass --arch to `runink build` instead")
-		}
-		p, err := readBundlePlan(file)
-		return &bundleFile{file, p, func() {}}, err
+// openBundle opens a bundle that `runink build` has written.
+func openBundle(file string, f runFlags) (*bundleFile, error) {
+	alreadyBuilt := errs.E(errs.Invalid, "open bundle", "%s is already built", file)
+	if f.archs != nil {
+		return nil, alreadyBuilt.WithField("--arch").WithHint("pass --arch to `runink build` instead")
 	}
-	return temporaryBundle(func(out string) (*builtBundle, error) { return buildBundle(ctx, stderr, file, scenario, out, archs) })
+	if f.stream.adoptPlan != "" {
+		return nil, alreadyBuilt.WithField("--" + migrate.AdoptFlag).WithHint("omit the flag, or specify the .dsl file")
+	}
+	p, err := readBundlePlan(file)
+	return &bundleFile{file, p, func() {}}, err
+}
+
+// buildForRun builds the bundle of a .dsl file in a temporary directory.
+func buildForRun(ctx context.Context, c *cobra.Command, api *apiclient.Client, file string, f runFlags) (*bundleFile, error) {
+	chooser := planChooser{c: c, file: file, flags: f, checkpoints: checkpointsOf(api, f), forCluster: true}
+	r, err := chooser.choose(ctx, func() (*compile.Result, error) {
+		return compileForCluster(f.stream.keepColumns(ctx, f.reread, earlierColumnsInCluster(ctx, api, f.herd)), c.ErrOrStderr(), file)
+	})
+	if err != nil {
+		return nil, err
+	}
+	p, err := pickScenario(r, file, f.scenario)
+	if err != nil {
+		return nil, err
+	}
+	return temporaryBundle(func(out string) (*builtBundle, error) { return buildPlan(ctx, c.ErrOrStderr(), r, p, out, f.archs) })
 }
 
 // temporaryBundle calls build with a path in a temporary directory, which closing the bundle removes.

@@ -76,7 +76,10 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	prefetcher := &connect.Prefetcher{}
 	defer func() { _ = prefetcher.Close() }() // any remaining connectors exit with this process
 	stdin := &clibase.BufferedStdin{In: c.InOrStdin(), Inputs: inputFiles}
-	r, err := f.stream.compile(compile.WithStdin(prefetcher.Attach(c.Context()), stdin.Open), c.ErrOrStderr(), file, f.reread)
+	chooser := planChooser{c: c, file: file, flags: f, checkpoints: f.stream.localCheckpoints()}
+	r, err := chooser.choose(c.Context(), func() (*compile.Result, error) {
+		return f.stream.compile(compile.WithStdin(prefetcher.Attach(c.Context()), stdin.Open), c.ErrOrStderr(), file, f.reread)
+	})
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func checkRunFlags(c *cobra.Command, kind runKind, local bool) error {
 	case projectKind:
 		rejectedFlags = strings.Replace(rejectedFlags, "partition", "", 1)
 	case programKind:
-		rejectedFlags, appliesTo = "target param input secret scenario local watch reread task-size usage state drain replace rollback drop-state accept", "a pipeline"
+		rejectedFlags, appliesTo = "target param input secret scenario local watch reread task-size usage state drain replace rollback drop-state accept adopt-plan", "a pipeline"
 	}
 	for name := range strings.FieldsSeq(rejectedFlags) {
 		if c.Flags().Changed(name) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -20,6 +19,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/migrate"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/local"
@@ -27,7 +27,7 @@ import (
 
 // streamFlags holds the `runink run` flags for streaming pipelines.
 type streamFlags struct {
-	state                            string
+	state, adoptPlan                 string
 	dropState                        []string
 	replace, rollback, accept, drain bool
 }
@@ -40,6 +40,7 @@ func (f *streamFlags) add(c *cobra.Command) {
 	fl.BoolVar(&f.rollback, "rollback", false, "resume from the last checkpoint of the pipeline's previous version")
 	fl.StringArrayVar(&f.dropState, "drop-state", nil, "state to discard: BLOCK, or BLOCK.COLUMN for an aggregate (repeatable)")
 	fl.BoolVar(&f.accept, "accept", false, "resume despite a failed quality rule, which then only warns for one period")
+	fl.StringVar(&f.adoptPlan, migrate.AdoptFlag, "", "`FILE` with the plan of a checkpoint that an earlier release stored without one")
 }
 
 // check rejects streaming flags for a batch pipeline, and local-only flags for a cluster run.
@@ -64,6 +65,14 @@ func (f *streamFlags) checkpointOptions(c *cobra.Command, p *plan.Plan, inputFil
 	}
 	change := &v1.StreamChange{Replace: f.replace, Rollback: f.rollback, Accept: f.accept, DropState: f.dropState}
 	return change, admission.RejectLocalFiles(p, slices.Collect(maps.Keys(inputFiles)))
+}
+
+// localCheckpoints returns nil without --state.
+func (f *streamFlags) localCheckpoints() checkpointStore {
+	if f.state == "" {
+		return nil
+	}
+	return localCheckpoints(f.state)
 }
 
 // compile compiles a pipeline for a local run. Its sources keep the columns that they had at the last checkpoint.
@@ -104,8 +113,6 @@ func earlierColumnsOf(last *v1.CompareStreamResponse, err error) (map[string]pla
 	var found map[string]plan.InferredSource
 	if len(last.GetFound()) > 0 {
 		err = json.Unmarshal(last.Found, &found)
-	} else if errors.Is(err, errs.Unimplemented) { // The submission will report that the cluster is too old.
-		err = nil
 	}
 	return found, err
 }
@@ -117,7 +124,7 @@ func (f *streamFlags) localOptions(c *cobra.Command, p *plan.Plan, reread bool) 
 		return o, func() {}, err
 	}
 	firstInterrupt := c.Context()
-	o = local.StreamOptions{Dropped: f.dropState, Reread: reread, Accept: f.accept, Drain: f.drain, Stop: firstInterrupt.Done()}
+	o = local.StreamOptions{Compiled: p, Dropped: f.dropState, Reread: reread, Accept: f.accept, Drain: f.drain, Stop: firstInterrupt.Done()}
 	if f.state != "" {
 		if o.State, err = filepath.Abs(f.state); err != nil {
 			return o, nil, errs.E(errs.Invalid, "run", "%w", err).WithField("--state")

@@ -129,6 +129,9 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 		return withWarnings(m.dryRun(v, principal, spec))
 	}
 	if effective != p.built {
+		if spec.Stream != nil && v.Has(feature.CheckpointPlans) {
+			spec.Stream.UnmarkedBundle = req.BundleDigest
+		}
 		if spec.BundleDigest, err = m.catalog.StoreMarked(ctx, spec.Herd, spec.BundleDigest, p.marked); err != nil {
 			return nil, err
 		}

@@ -18,6 +18,10 @@ type Stream struct {
 	N    uint64    `json:"n"`
 	Time time.Time `json:"time,omitzero"` // commit time of checkpoint N
 
+	// Plan holds the plan that wrote checkpoint N: as JSON in a local run, and in its bundle in a cluster. It is the zero
+	// value if none was stored.
+	Plan Blob `json:"plan,omitzero"`
+
 	Slices  []SliceState          `json:"slices,omitempty"`
 	States  map[string]plan.State `json:"states,omitempty"` // by block
 	Outputs map[string]*Output    `json:"outputs,omitempty"`
@@ -282,6 +286,9 @@ func (s *Stream) Blocked() string {
 // Blobs returns the size of each blob that the stream references, by digest.
 func (s *Stream) Blobs() map[string]int64 {
 	all := map[string]int64{}
+	if s.Plan.Digest != "" {
+		all[s.Plan.Digest] = s.Plan.Size
+	}
 	for _, saved := range s.Slices {
 		for _, b := range saved.Segments {
 			all[b.Digest] = b.Size

@@ -101,7 +101,8 @@ const (
 
 // Since release 0.5.
 const (
-	PlanVersion6 Feature = 6 // every control node can read such a plan
+	CheckpointPlans Feature = 6 // a checkpoint references the bundle that wrote it
+	PlanVersion6    Feature = 6 // every control node can read such a plan
 )
 
 // Version returns the state version that introduced the feature.

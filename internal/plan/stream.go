@@ -18,6 +18,9 @@ type Stream struct {
 	// InferredSources holds the inference results by source name. It is set only in a plan compiled for a run with
 	// checkpoints.
 	InferredSources map[string]InferredSource `json:"found,omitempty"`
+	// DeclarationsDigest covers the schemas that Plan.CodeDigest omits: contract files, and types that Go code imports. It is
+	// empty if there are none. Engines do not read it.
+	DeclarationsDigest string `json:"declarations_digest,omitempty"`
 }
 
 // InferredSource is what the compiler inferred from the data of a streaming source. The next run reuses it instead

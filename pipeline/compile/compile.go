@@ -256,6 +256,9 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			return r, used, nil
 		}
 		p.CodeDigest = s.codeDigest(src)
+		if p.Stream != nil {
+			p.Stream.DeclarationsDigest = s.declarationsDigest()
+		}
 		if err := errors.Join(placement.PruneEdgeColumns(p), p.Validate()); err != nil {
 			return nil, used, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a compiler bug; please report it and include the .dsl file")

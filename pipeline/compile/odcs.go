@@ -29,7 +29,7 @@ func (s *scenario) loadODCS(v lang.Value) *graph.Schema {
 	if sc := s.schemas[v.Text]; sc != nil {
 		return sc
 	}
-	data, err := os.ReadFile(s.directories.path(file))
+	data, err := s.readContractFile(file)
 	if err != nil {
 		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s: %v", v.Text, err).WithHint("specify a path relative to the .dsl file, such as contracts/sale.odcs.yaml")
 		return nil

@@ -76,6 +76,8 @@ type scenario struct {
 	inspections map[string]*table.Inspection
 	inspected   table.Inspection
 	stepFiles   map[string][]byte // the digests of the files of external steps, by name
+
+	contractFiles map[string][]byte // the ODCS files, by name
 }
 
 func newScenario(ctx context.Context, r *Result, sc *lang.Scenario, loader *gotypes.Loader) *scenario {

@@ -34,6 +34,8 @@ import (
 type StreamOptions struct {
 	// State is the checkpoint directory. If it is empty, every run starts from scratch.
 	State string
+	// Compiled is the plan to store with the checkpoints, if that of the run has been changed for display.
+	Compiled *plan.Plan
 	// Dropped lists the blocks and columns (BLOCK.COLUMN) whose state is discarded. Reread discards all state.
 	Dropped []string
 	Reread  bool
@@ -121,6 +123,7 @@ func (c *coordinator) stream(sinks ...string) *streaming.Stream {
 
 // runStream runs a streaming plan until its sources end or it is stopped.
 func (l *localRun) runStream(ctx context.Context, paths map[string]string) (res *Result, err error) {
+	l.opt.Stream.Compiled = cmp.Or(l.opt.Stream.Compiled, l.plan)
 	l.plan = l.plan.Scaled(nil)
 	c := &coordinator{localRun: l, paths: paths, wake: make(chan struct{}, 1), stdoutTargets: map[string]*stdoutTarget{}}
 	if c.dir, err = openStateDir(l.opt.Stream.State, l.opt.TempDir); err != nil {
@@ -313,7 +316,7 @@ func (c *coordinator) coordinate(ctx context.Context, failed <-chan struct{}) er
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for stop, stopping := c.opt.Stream.Stop, false; ; {
-		order, err := c.commitPending()
+		order, err := c.commitPending(ctx)
 		if err != nil {
 			return err
 		}
@@ -346,7 +349,7 @@ func (c *coordinator) coordinate(ctx context.Context, failed <-chan struct{}) er
 }
 
 // commitPending commits the reports of the slices and the receipts of the publishers, and returns the next order.
-func (c *coordinator) commitPending() (order checkpoint.Order, err error) {
+func (c *coordinator) commitPending(ctx context.Context) (order checkpoint.Order, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, previousBlobs, s := time.Now(), c.manifest.Blobs(), &c.manifest.Stream
@@ -362,6 +365,9 @@ func (c *coordinator) commitPending() (order checkpoint.Order, err error) {
 		reports := c.round.Reported(s)
 		if c.manifest.Recent, c.quality, err = c.manifest.Recent.Evaluate(c.plan, now, reports); err != nil {
 			return order, &QualityError{Err: err}
+		}
+		if err := c.dir.storePlan(ctx, s, c.opt.Stream.Compiled); err != nil {
+			return order, err
 		}
 		changed, err = true, errors.Join(s.Commit(now, c.layout.States, reports), fault.Hit("local.commit.before"))
 	}

@@ -191,13 +191,18 @@ func (d *stateDir) Put(_ context.Context, f *os.File, b checkpoint.Blob) error {
 	return nil
 }
 
+// hasCreated reports whether this run has stored the blob.
+func (d *stateDir) hasCreated(b checkpoint.Blob) bool {
+	return strings.HasPrefix(b.Digest, crcBlobPrefix+d.run+"-")
+}
+
 // Open implements Store.
 func (d *stateDir) Open(_ context.Context, b checkpoint.Blob) (*os.File, error) {
 	f, err := os.Open(d.blob(b.Digest))
 	if err != nil {
 		return nil, files.WrapError("read checkpoint", err)
 	}
-	if strings.HasPrefix(b.Digest, crcBlobPrefix+d.run) { // Skip the check for this run's own blobs: it would only verify the page cache, not the disk.
+	if d.hasCreated(b) { // Skip the check for this run's own blobs: it would only verify the page cache, not the disk.
 		return f, nil
 	}
 	sum := crc32.New(castagnoli())

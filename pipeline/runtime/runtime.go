@@ -191,6 +191,7 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 				return err
 			}
 		}
+		stream.Compiled = p
 		p = p.WithBaseDir(*shown)
 		delivered, err := deliverSecrets(p, values)
 		if err != nil {

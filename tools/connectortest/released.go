@@ -30,7 +30,7 @@ type Stored struct {
 	Resume func(t *testing.T, dir, dsl string)
 }
 
-// Test resumes the pipeline from the checkpoint of each release.
+// Test resumes the pipeline from the checkpoint of each release: with a new plan if that keeps the state, and else with the release's.
 func (s Stored) Test(t *testing.T) {
 	if commit, binDir, ok := strings.Cut(os.Getenv(released.EnvCapture), "="); ok {
 		s.capture(t, filepath.Join("testdata", s.Name+"-"+commit), filepath.Join(binDir, "runink"))
@@ -45,7 +45,11 @@ func (s Stored) Test(t *testing.T) {
 			dir := t.TempDir()
 			CopyDir(t, filepath.Join(releaseDir, "state"), filepath.Join(dir, "state"))
 			copyOutput(t, releaseDir, dir)
-			s.Resume(t, dir, s.Begin(t, releaseDir, false))
+			dsl := s.Begin(t, releaseDir, false)
+			if !resumesWithNewPlan(t, dir, dsl) {
+				adoptPlan(t, releaseDir, dir, dsl)
+			}
+			s.Resume(t, dir, dsl)
 		})
 	}
 }
@@ -78,6 +82,7 @@ func (s Stored) capture(t *testing.T, releaseDir, program string) {
 		t.Fatalf("%v\n%s", errors.Join(err, exitErr), &log)
 	}
 	CopyDir(t, state, filepath.Join(releaseDir, "state"))
+	capturePlan(t, program, state, file, releaseDir)
 	copyOutput(t, dir, releaseDir)
 	if s.SaveServerState != nil {
 		s.SaveServerState(t, releaseDir)

@@ -49,7 +49,10 @@ func Compile(t *testing.T, dir, dsl, state string) *compile.Result {
 // 1% of their usual length.
 func Start(t *testing.T, dir, dsl string, o local.StreamOptions) *Running {
 	t.Helper()
-	compiled := Compile(t, dir, dsl, o.State)
+	compiled := adoptedPlan(t, dir)
+	if compiled == nil {
+		compiled = Compile(t, dir, dsl, o.State)
+	}
 	if compiled.Diags.HasErrors() {
 		t.Fatal(compiled.Diags.Render())
 	}

@@ -259,10 +259,12 @@ func (x *PipelineStream) GetRollback() uint64 {
 
 type CompareStreamRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`       // herd that owns the pipeline
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`       // pipeline name
-	States        []*BlockLayout         `protobuf:"bytes,3,rep,name=states,proto3" json:"states,omitempty"`   // the stateful blocks of the other version
-	Outputs       []*OutputLayout        `protobuf:"bytes,4,rep,name=outputs,proto3" json:"outputs,omitempty"` // the sinks and dead-letter files of the other version
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                          // herd that owns the pipeline
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                          // pipeline name
+	States        []*BlockLayout         `protobuf:"bytes,3,rep,name=states,proto3" json:"states,omitempty"`                      // the stateful blocks of the other version
+	Outputs       []*OutputLayout        `protobuf:"bytes,4,rep,name=outputs,proto3" json:"outputs,omitempty"`                    // the sinks and dead-letter files of the other version
+	Rollback      bool                   `protobuf:"varint,5,opt,name=rollback,proto3" json:"rollback,omitempty"`                 // compare with the checkpoint that a rollback would resume from
+	WithPlan      bool                   `protobuf:"varint,6,opt,name=with_plan,json=withPlan,proto3" json:"with_plan,omitempty"` // also return the checkpoint's plan
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -323,6 +325,20 @@ func (x *CompareStreamRequest) GetOutputs() []*OutputLayout {
 		return x.Outputs
 	}
 	return nil
+}
+
+func (x *CompareStreamRequest) GetRollback() bool {
+	if x != nil {
+		return x.Rollback
+	}
+	return false
+}
+
+func (x *CompareStreamRequest) GetWithPlan() bool {
+	if x != nil {
+		return x.WithPlan
+	}
+	return false
 }
 
 // BlockLayout describes the state that a block keeps in its stream.
@@ -452,6 +468,7 @@ type CompareStreamResponse struct {
 	Checkpoint    uint64                 `protobuf:"varint,1,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"` // checkpoint used for the comparison; 0 if there is none, so all state is new
 	Changes       []*StateChange         `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`        // one for each block that has or had state
 	Found         []byte                 `protobuf:"bytes,3,opt,name=found,proto3" json:"found,omitempty"`            // the sources' formats and columns in the last run, in the format of stream.found in plan.json
+	Plan          []byte                 `protobuf:"bytes,4,opt,name=plan,proto3" json:"plan,omitempty"`              // the plan.json that wrote the checkpoint, if it was requested and is still stored
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -503,6 +520,13 @@ func (x *CompareStreamResponse) GetChanges() []*StateChange {
 func (x *CompareStreamResponse) GetFound() []byte {
 	if x != nil {
 		return x.Found
+	}
+	return nil
+}
+
+func (x *CompareStreamResponse) GetPlan() []byte {
+	if x != nil {
+		return x.Plan
 	}
 	return nil
 }
@@ -970,12 +994,14 @@ const file_runink_v1_stream_proto_rawDesc = "" +
 	"\x03run\x18\x03 \x01(\tR\x03run\x12\x12\n" +
 	"\x04live\x18\x04 \x01(\bR\x04live\x12/\n" +
 	"\x06status\x18\x05 \x01(\v2\x17.runink.v1.StreamStatusR\x06status\x12\x1a\n" +
-	"\brollback\x18\x06 \x01(\x04R\brollback\"\xb3\x01\n" +
+	"\brollback\x18\x06 \x01(\x04R\brollback\"\xec\x01\n" +
 	"\x14CompareStreamRequest\x12\x1b\n" +
 	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
 	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12.\n" +
 	"\x06states\x18\x03 \x03(\v2\x16.runink.v1.BlockLayoutR\x06states\x121\n" +
-	"\aoutputs\x18\x04 \x03(\v2\x17.runink.v1.OutputLayoutR\aoutputs\"Q\n" +
+	"\aoutputs\x18\x04 \x03(\v2\x17.runink.v1.OutputLayoutR\aoutputs\x12\x1a\n" +
+	"\brollback\x18\x05 \x01(\bR\brollback\x12\x1b\n" +
+	"\twith_plan\x18\x06 \x01(\bR\bwithPlan\"Q\n" +
 	"\vBlockLayout\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x14\n" +
 	"\x05shape\x18\x02 \x01(\tR\x05shape\x12\x16\n" +
@@ -983,13 +1009,14 @@ const file_runink_v1_stream_proto_rawDesc = "" +
 	"\fOutputLayout\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x10\n" +
 	"\x03uri\x18\x02 \x01(\tR\x03uri\x12\x18\n" +
-	"\acolumns\x18\x03 \x01(\tR\acolumns\"\x7f\n" +
+	"\acolumns\x18\x03 \x01(\tR\acolumns\"\x93\x01\n" +
 	"\x15CompareStreamResponse\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\x01 \x01(\x04R\n" +
 	"checkpoint\x120\n" +
 	"\achanges\x18\x02 \x03(\v2\x16.runink.v1.StateChangeR\achanges\x12\x14\n" +
-	"\x05found\x18\x03 \x01(\fR\x05found\"K\n" +
+	"\x05found\x18\x03 \x01(\fR\x05found\x12\x12\n" +
+	"\x04plan\x18\x04 \x01(\fR\x04plan\"K\n" +
 	"\vStateChange\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +

@@ -93,7 +93,13 @@ func (h Hooks) checkpointOne(tx *barn.Tx, m barn.Meta, c *Checkpoint) (refused s
 	if err := applyCheckpoint(s, m, spec, c); err != nil {
 		return err.Error(), nil
 	}
-	if version := versionOf(spec); len(c.Reports) > 0 && version != s.Version {
+	version := versionOf(spec)
+	if len(c.Reports) > 0 && (version != s.Version || s.Plan.Digest == "") {
+		if err := recordPlan(tx, &s.Stream, spec); err != nil {
+			return "", err
+		}
+	}
+	if len(c.Reports) > 0 && version != s.Version {
 		s.Version = version
 		if previous.N > 0 {
 			if err := keepForRollback(tx, m.Time, spec, previous); err != nil {

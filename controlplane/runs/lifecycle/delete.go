@@ -28,7 +28,7 @@ type Deleted struct {
 
 // deleteRuns removes finished runs and all of their records. Their bundles, inputs and outputs are garbage-collected
 // once no other run references them.
-func (h Hooks) deleteRuns(tx *barn.Tx, _ barn.Meta, p Deletion) (Deleted, error) {
+func (h Hooks) deleteRuns(tx *barn.Tx, m barn.Meta, p Deletion) (Deleted, error) {
 	const op = "delete run"
 	if len(p.Runs) == 1 {
 		tx.Audit(map[string]string{"run": p.Runs[0]})
@@ -55,6 +55,9 @@ func (h Hooks) deleteRuns(tx *barn.Tx, _ barn.Meta, p Deletion) (Deleted, error)
 				continue
 			}
 			return out, errs.E(errs.Conflict, op, "slices of run %s are still stopping", id).WithField("id").WithHint("try again in a moment")
+		}
+		if err := keepBundleOfDeleted(tx, m.Time, &spec); err != nil {
+			return out, err
 		}
 		if p.FreeSpace && tx.Has(feature.PromptDeletion) {
 			if err := artifacts.Release(tx, blobsOf(&spec, &st, all), id); err != nil {

@@ -170,6 +170,9 @@ func (a *runAttempts) acquireStream(stream *streamRecord) error {
 	if err != nil {
 		return err
 	}
+	if err := keepBundle(a.tx, a.now, stream); err != nil {
+		return err
+	}
 	old := stream.value
 	start, err := startCheckpoint(a.tx, spec, &old.Stream)
 	if err == nil {
@@ -190,6 +193,11 @@ func (a *runAttempts) acquireStream(stream *streamRecord) error {
 	}
 	if spec.Reread && !spec.Stream.ReleaseOnly { // A run that only releases resources reads no rows, and would empty the sinks.
 		start.Rereading = a.tx.Has(feature.ReplacedSinks)
+	}
+	if spec.Stream.Rollback { // The version changes below, and not at the first commit.
+		if err := recordPlan(a.tx, &start, spec); err != nil {
+			return err
+		}
 	}
 	if err := streamState(spec).record(a.tx, spec); err != nil {
 		return err

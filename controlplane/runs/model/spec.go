@@ -177,6 +177,9 @@ func (s *Spec) Uploads() []Input { return slices.Concat(s.Inputs, s.Packages) }
 // InputBlobs returns the digests of the blobs that a pipeline needs to start: its bundle, inputs, packages and systems.
 func (s *Spec) InputBlobs() []string {
 	digests := []string{s.BundleDigest}
+	if s.Stream != nil && s.Stream.UnmarkedBundle != "" {
+		digests = append(digests, s.Stream.UnmarkedBundle)
+	}
 	for _, in := range s.Uploads() {
 		digests = append(digests, in.Digest)
 	}

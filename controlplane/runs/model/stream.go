@@ -24,6 +24,9 @@ type StreamSpec struct {
 	Replace  bool              `json:"replace,omitempty"`
 	Rollback bool              `json:"rollback,omitempty"`
 	Accept   bool              `json:"accept,omitempty"`
+	// UnmarkedBundle is the submitted bundle, if the run has a copy with the catalog's PII marks. Checkpoints keep it, so that
+	// the next run gets the marks of its own time. It requires feature.CheckpointPlans.
+	UnmarkedBundle string `json:"unmarked_bundle,omitempty"`
 	// Copies is the number of slices of each step that has a plan.Scaling.
 	Copies map[string]int32 `json:"copies,omitempty"`
 	// Stored lists the outputs that are stored in the cluster.

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/streaming"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -102,9 +103,18 @@ func (s *server) Compare(ctx context.Context, req *v1.CompareStreamRequest) (*v1
 	for _, b := range req.Outputs {
 		layout.Outputs[b.Block] = checkpoint.OutputConfig{URI: b.Uri, Columns: b.Columns}
 	}
-	out := &v1.CompareStreamResponse{Checkpoint: stream.N}
-	for _, c := range stream.Handover().Changes(layout, nil) {
+	start, err := startOf(v, req, stream)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.CompareStreamResponse{Checkpoint: start.N}
+	for _, c := range start.Changes(layout, nil) {
 		out.Changes = append(out.Changes, &v1.StateChange{Block: c.Block, State: c.State, Why: c.Reason})
+	}
+	if req.WithPlan && start.Plan.Digest != "" {
+		if out.Plan, err = s.encodedPlan(ctx, start.Plan.Digest); err != nil {
+			return nil, err
+		}
 	}
 	lastSpec, runExists, err := barn.Get[model.Spec](v, model.SpecPrefix+stream.Run)
 	if err != nil || stream.N == 0 {
@@ -116,6 +126,28 @@ func (s *server) Compare(ctx context.Context, req *v1.CompareStreamRequest) (*v1
 	}
 	out.Found, err = json.Marshal(inferred)
 	return out, err
+}
+
+// startOf returns the checkpoint that a request refers to.
+func startOf(v barn.View, req *v1.CompareStreamRequest, stream model.Stream) (start checkpoint.Stream, err error) {
+	if req.Rollback {
+		start, _, err = barn.Get[checkpoint.Stream](v, model.StreamKey(model.RollbackPrefix, req.Herd, req.Name))
+		return start, err
+	}
+	stream.Plan, err = lifecycle.BundleOfCheckpoint(v, &stream)
+	return *stream.Handover(), err
+}
+
+// encodedPlan returns nil if the bundle is lost, because the pipeline may still resume with another plan.
+func (s *server) encodedPlan(ctx context.Context, bundle string) ([]byte, error) {
+	p, err := s.runs.Plan(ctx, bundle)
+	if errors.Is(err, errs.NotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(p)
 }
 
 // Release implements StreamService.

@@ -74,7 +74,7 @@ func runUntilDone(cmd *exec.Cmd, j job) error {
 	for {
 		select {
 		case err := <-exited:
-			return errors.Join(errors.New("the engine ended before it had read its input"), err)
+			return errors.Join(errors.New("the process ended before it had read its input"), err)
 		case <-time.After(20 * time.Millisecond):
 		}
 		last, err := local.ReadState(filepath.Join(j.dir, stateDir), "")
