@@ -148,7 +148,7 @@ func TestStagingFilesAreRemoved(t *testing.T) {
 			if err := att.save(); err != nil {
 				t.Fatal(err)
 			}
-			for _, name := range []string{workload.StagingPath(att.dir, 0), workload.StagingPath(att.dir, 1), att.legacyStagingPath("b")} {
+			for _, name := range []string{workload.StagingPath(att.dir, 0), workload.StagingPath(att.dir, 1)} {
 				if err := os.WriteFile(name, []byte("rows"), 0o600); err != nil {
 					t.Fatal(err)
 				}

@@ -21,6 +21,9 @@ type helloRecorder struct {
 }
 
 func (h helloRecorder) Session(s grpc.BidiStreamingServer[apiv1.AgentMessage, apiv1.ControllerMessage]) error {
+	if err := s.SendHeader(leaderHeader()); err != nil {
+		return err
+	}
 	for {
 		m, err := s.Recv()
 		if err != nil {
@@ -67,7 +70,7 @@ func TestEnforcementChangeIsReported(t *testing.T) {
 	hostNotEnforced.Store([]string{"swap"})
 	failing.Store([]string(nil))
 	a := testAgent(t, fakeKeeper{"capabilities": func(string) any {
-		return map[string]any{"capabilities": map[string]any{"not_enforced": keeperNotEnforced.Load()}}
+		return map[string]any{"capabilities": map[string]any{"not_enforced": keeperNotEnforced.Load(), "policies": true}}
 	}}.listen(t), fakeNetwork{})
 	a.cfg.API, a.cfg.TimeScale = conn, 1
 	a.cfg.Stuck = func(reason string) { panic(reason) }

@@ -2,10 +2,8 @@ package agent
 
 import (
 	"context"
-	"errors"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/errs"
 )
 
 // setIdleCPU queues the slice's latest CPU limit, replacing any limit that has not been sent to the keeper yet.
@@ -20,7 +18,7 @@ func (t *attempt) setIdleCPU(assignment *apiv1.SliceAssignment) {
 }
 
 // followIdleCPU sends each new CPU limit of a running slice to the keeper until stop is called. A slice's initial
-// limit is its CPU reservation. If the keeper is from an older release, the limit never changes.
+// limit is its CPU reservation.
 func (t *attempt) followIdleCPU(ctx context.Context) (stop func()) {
 	if t.idleCPU == nil {
 		return func() {}
@@ -41,9 +39,6 @@ func (t *attempt) followIdleCPU(ctx context.Context) (stop func()) {
 				switch {
 				case err == nil:
 					applied = milli
-				case errors.Is(err, errs.Unimplemented):
-					t.log.Info("slice cannot use idle CPUs because the keeper is from an older release")
-					return
 				case ctx.Err() == nil:
 					t.log.Warn("failed to change the CPU limit", "err", err)
 				}

@@ -41,7 +41,7 @@ func (s *session) thaw(ctx context.Context, d *apiv1.DesiredState) error {
 			ids = append(ids, idOf(assignment.Key))
 		}
 	}
-	if len(ids) == 0 || !s.keeperHasPolicies {
+	if len(ids) == 0 {
 		return nil
 	}
 	return s.a.cfg.Keeper.Thaw(ctx, ids)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -74,21 +72,15 @@ func (t *attempt) removeStaging(assignment *apiv1.SliceAssignment) {
 	if stillNeeded {
 		return
 	}
-	for i, block := range assignment.Outputs {
-		names := []string{workload.StagingPath(t.dir, i)}
-		if plan.CheckName(block) == nil {
-			names = append(names, t.legacyStagingPath(block))
-		}
-		for _, name := range names {
-			if err := statedisk.IgnoreNotExist(os.Remove(name)); err != nil {
-				t.log.Warn("failed to remove staging file; it remains until the leader has recorded the exit", "err", err)
-			}
+	for i := range assignment.Outputs {
+		if err := statedisk.IgnoreNotExist(os.Remove(workload.StagingPath(t.dir, i))); err != nil {
+			t.log.Warn("failed to remove staging file; it remains until the leader has recorded the exit", "err", err)
 		}
 	}
 }
 
 func (t *attempt) upload(ctx context.Context, herd string, output int, p slicechan.Part) error {
-	f, err := t.openStaged(output, p.Block)
+	f, err := os.Open(workload.StagingPath(t.dir, output))
 	if err != nil {
 		return err
 	}
@@ -208,15 +200,3 @@ func (s *knownBlobs) add(herd, digest string) {
 	}
 	s.seenAt[[2]string{herd, digest}] = time.Now()
 }
-
-// openStaged opens the file that the slice wrote for an output. An agent of release 0.1 named the file after the
-// block, and slices that it launched may still be running when this agent takes over.
-func (t *attempt) openStaged(output int, block string) (*os.File, error) {
-	f, err := os.Open(workload.StagingPath(t.dir, output))
-	if errors.Is(err, os.ErrNotExist) && plan.CheckName(block) == nil {
-		return os.Open(t.legacyStagingPath(block))
-	}
-	return f, err
-}
-
-func (t *attempt) legacyStagingPath(block string) string { return filepath.Join(t.dir, "out."+block) }

@@ -101,6 +101,9 @@ func (a *Agent) runSession(ctx context.Context, timeout time.Duration, onWelcome
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
+	if err := a.checkLeaderRelease(ctx, stream); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
 	if err := a.jobs.RefreshSystems(ctx); err != nil {
 		a.cfg.Log.Debug("cannot determine this node's systems", "err", err)
 	}
@@ -112,7 +115,7 @@ func (a *Agent) runSession(ctx context.Context, timeout time.Duration, onWelcome
 	hello.Capacity.Memory = max(0, hello.Capacity.Memory-inMemory)
 	s := &session{
 		a: a, stream: stream, bootID: hello.BootId, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program, systemsMemory: inMemory, gpus: hello.Gpus,
-		addresses: hello.Addresses, keeperHasPolicies: slices.Contains(hello.Features, feature.NodeOutages), renewed: make(chan struct{}, 1),
+		addresses: hello.Addresses, renewed: make(chan struct{}, 1),
 		desired: make(chan *apiv1.DesiredState, 1), cleanup: make(chan *apiv1.DesiredState, 1),
 		reportAcks: make(chan uint64, 1), logs: map[string]context.CancelFunc{},
 	}
@@ -203,17 +206,16 @@ type session struct {
 	welcome *apiv1.Welcome
 	renewed chan struct{} // capacity 1; signals that this session has renewed the lease
 	// notEnforced and the fields below it hold what the Hello reported about this node.
-	notEnforced       []string
-	failing           []string
-	addresses         []string
-	program           *apiv1.Program
-	bootID            string
-	gpus              []string
-	keeperHasPolicies bool
-	systemsMemory     int64                    // memory withheld from the node's capacity for systems
-	desired           chan *apiv1.DesiredState // capacity 1; the latest wins, because each state is complete
-	cleanup           chan *apiv1.DesiredState // capacity 1, latest wins; carries states to cleanupLoop, which handles their acknowledged exits
-	reportAcks        chan uint64              // capacity 1, latest wins; sequence number of the latest acknowledged report
+	notEnforced   []string
+	failing       []string
+	addresses     []string
+	program       *apiv1.Program
+	bootID        string
+	gpus          []string
+	systemsMemory int64                    // memory withheld from the node's capacity for systems
+	desired       chan *apiv1.DesiredState // capacity 1; the latest wins, because each state is complete
+	cleanup       chan *apiv1.DesiredState // capacity 1, latest wins; carries states to cleanupLoop, which handles their acknowledged exits
+	reportAcks    chan uint64              // capacity 1, latest wins; sequence number of the latest acknowledged report
 
 	mu        sync.Mutex
 	ready     bool
@@ -246,7 +248,7 @@ func (s *session) detectChange(caps *keeper.Capabilities) nodeChange {
 		return "the memory used by systems has changed"
 	case !slices.Equal(s.a.gpus.Kinds(), s.gpus):
 		return "this node's GPUs have changed"
-	case !proto.Equal(s.a.restarts.State(), s.program) || caps.Policies != s.keeperHasPolicies:
+	case !proto.Equal(s.a.restarts.State(), s.program):
 		return "this node's version or upgrade status has changed"
 	}
 	return ""
@@ -519,11 +521,25 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 	return nil
 }
 
+// checkLeaderRelease refuses a leader that is too old for this agent. Only a later one lists the control nodes in the
+// stream's header, which normally spares the request.
+func (a *Agent) checkLeaderRelease(ctx context.Context, stream grpc.ClientStream) error {
+	header, err := stream.Header()
+	if err != nil || len(header.Get(apiclient.ControlNodesHeader)) > 0 {
+		return err
+	}
+	return apiclient.RequireRelease(ctx, a.cfg.API)
+}
+
 // hello builds the Hello message, which describes the node and lists all known attempts.
 func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	caps, err := a.cfg.Keeper.Capabilities(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if !caps.Policies {
+		return nil, errs.E(errs.Conflict, "open session", "this node's keeper or watchdog runs a release older than %s", feature.OldestPeer).
+			WithHint("drain the node, and run `systemctl restart runink-watchdog runink-keeper runink-agent`")
 	}
 	h, err := a.cfg.Machine.Describe()
 	if err != nil {
@@ -544,15 +560,11 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 		}
 	}
 	h.RoutableJobs = a.cfg.Jobs.Enabled() && a.cfg.Jobs.OwnUser == 0
-	h.Gpus, h.PipelineGpus, h.Streams, h.Addresses = a.gpus.Kinds(), true, true, a.cfg.Addresses()
-	h.GpuModels = a.gpus.Models()
-	h.Workers, h.Links = true, true
-	h.Features = append(h.Features, feature.NodePlanVersion5, feature.NodePlanVersion6)
+	h.Gpus, h.GpuModels, h.Addresses = a.gpus.Kinds(), a.gpus.Models(), a.cfg.Addresses()
 	h.WireguardKey = a.cfg.Network.PublicKey()
-	h.PartialPeers = true
-	if caps.Policies {
-		h.Features = append(h.Features, feature.NodeOutages)
-	}
+	h.Workers = true
+	h.Features = append(h.Features, feature.NodeOutages, feature.NodePlanVersion5, feature.NodePlanVersion6)
+	h.PipelineGpus, h.Streams, h.Links, h.PartialPeers = true, true, true, true // A leader of the previous release reads these.
 	h.Slices = a.reporter.snapshot()
 	a.reporter.skipDelay()
 	a.reporter.notify()

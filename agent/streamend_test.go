@@ -23,6 +23,9 @@ type dyingLeader struct {
 }
 
 func (dyingLeader) Session(s grpc.BidiStreamingServer[apiv1.AgentMessage, apiv1.ControllerMessage]) error {
+	if err := s.SendHeader(leaderHeader()); err != nil {
+		return err
+	}
 	if _, err := s.Recv(); err != nil {
 		return err
 	}
@@ -64,7 +67,7 @@ func TestSessionEndsWithItsStream(t *testing.T) {
 	}
 	defer conn.Close()
 	a := testAgent(t, fakeKeeper{"capabilities": func(string) any {
-		return map[string]any{"capabilities": map[string]any{}}
+		return map[string]any{"capabilities": map[string]any{"policies": true}}
 	}}.listen(t), fakeNetwork{})
 	a.cfg.API = conn
 	a.cfg.TimeScale = 1

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
 )
 
 // scriptedLeader is a control plane whose sessions send the given messages, and then end when end is closed.
@@ -32,6 +34,13 @@ type scriptedStream struct {
 	pending []*apiv1.ControllerMessage
 	end     <-chan struct{}
 }
+
+// leaderHeader returns the header with which a leader accepts a stream.
+func leaderHeader() metadata.MD {
+	return metadata.Pairs(apiclient.ControlNodesHeader, "127.0.0.1:7460")
+}
+
+func (s *scriptedStream) Header() (metadata.MD, error) { return leaderHeader(), nil }
 
 func (s *scriptedStream) SendMsg(any) error { return nil }
 
@@ -57,7 +66,7 @@ func desired() *apiv1.ControllerMessage {
 func TestStuckSessionEndsTheAgent(t *testing.T) {
 	reached, release := make(chan struct{}), make(chan struct{})
 	a := testAgent(t, fakeKeeper{"capabilities": func(string) any {
-		return map[string]any{"capabilities": map[string]any{}}
+		return map[string]any{"capabilities": map[string]any{"policies": true}}
 	}}.listen(t), fakeNetwork{setPeers: func() error { close(reached); <-release; return nil }})
 	a.cfg.API = scriptedLeader{messages: []*apiv1.ControllerMessage{welcome(), desired()}, end: reached}
 	stuckReason := make(chan string, 1)
@@ -84,6 +93,8 @@ type noWelcomeStream struct {
 	welcomed bool
 }
 
+func (*noWelcomeStream) Header() (metadata.MD, error) { return leaderHeader(), nil }
+
 func (*noWelcomeStream) SendMsg(any) error { return nil }
 func (s *noWelcomeStream) RecvMsg(any) error {
 	<-s.ctx.Done()
@@ -106,7 +117,7 @@ func (s *noAckStream) RecvMsg(m any) error {
 // be slow. After a leader stops responding, the timeout starts short, to fit in the remaining lease, and then grows.
 func TestWelcomeTimeouts(t *testing.T) {
 	a := testAgent(t, fakeKeeper{"capabilities": func(string) any {
-		return map[string]any{"capabilities": map[string]any{}}
+		return map[string]any{"capabilities": map[string]any{"policies": true}}
 	}}.listen(t), fakeNetwork{})
 	a.cfg.Stuck = func(string) {} // may fire on a busy machine at this time scale
 	ctx, cancel := context.WithCancel(t.Context())

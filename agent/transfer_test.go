@@ -4,10 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
-	"io"
 	"os"
-	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,41 +121,6 @@ func TestKnownBlobsSkipStat(t *testing.T) {
 			}
 		}
 	})
-}
-
-// Names from a plan are never used as paths on the node. Files written by a slice of release 0.1 are found by block
-// name, but only if that name is not a path.
-func TestOutputsAreStagedByNumber(t *testing.T) {
-	a := testAgent(t, fakeKeeper{}.listen(t), fakeNetwork{})
-	dir := t.TempDir()
-	att := a.newAttempt("r/s@1", filepath.Join(dir, "attempt"))
-	if err := os.MkdirAll(filepath.Join(att.dir, "out.x"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	for name, text := range map[string]string{workload.StagingPath(att.dir, 1): "new", filepath.Join(att.dir, "out.old"): "old", filepath.Join(dir, "secret"): "secret"} {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, c := range []struct {
-		output int
-		block  string
-		want   string
-	}{{1, "../../secret", "new"}, {0, "old", "old"}, {0, "x/../../secret", ""}, {0, "none", ""}} {
-		f, err := att.openStaged(c.output, c.block)
-		if err != nil {
-			if c.want != "" || !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("openStaged(%s): err = %v, want contents %q", c.block, err, c.want)
-			}
-			continue
-		}
-		if got, err := io.ReadAll(f); err != nil || string(got) != c.want {
-			t.Errorf("%s: %q, %v; want %q", c.block, got, err, c.want)
-		}
-		if err := f.Close(); err != nil {
-			t.Error(err)
-		}
-	}
 }
 
 // fullStore is full on the first upload and unavailable on the second.

@@ -69,7 +69,7 @@ func ask(c *tls.Conn, n Node, q request) error {
 	case http.StatusForbidden:
 		return errRefused
 	}
-	return fmt.Errorf("its response is %s", res.Status) // An agent of release 0.4 does not have the route.
+	return fmt.Errorf("its response is %s", res.Status)
 }
 
 // ServeHTTP handles the request of another agent. The HTTP server has already verified the caller's certificate.

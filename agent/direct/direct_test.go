@@ -30,12 +30,12 @@ func must[T any](v T, err error) T {
 type testNode struct {
 	*Router
 	Node
-	address  netip.Addr
-	socket   string
-	hasPeers atomic.Bool
-	isOld    atomic.Bool // its agent does not have the route
-	requests atomic.Int64
-	stop     context.CancelFunc
+	address    netip.Addr
+	socket     string
+	hasPeers   atomic.Bool
+	lacksRoute atomic.Bool
+	requests   atomic.Int64
+	stop       context.CancelFunc
 }
 
 // startNodes starts two nodes. The second takes the first's slice to be on the node named owner.
@@ -59,7 +59,7 @@ func (n *testNode) start(t *testing.T, ca *pki.Authority, other Node) {
 	n.Router = New(Config{TLS: client, NodeOf: func(netip.Addr) (Node, bool) { return other, true }, TimeScale: 100, Log: slog.New(slog.DiscardHandler)})
 	agent := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n.requests.Add(1)
-		if n.isOld.Load() {
+		if n.lacksRoute.Load() {
 			http.NotFound(w, r)
 			return
 		}
@@ -112,12 +112,12 @@ func TestWhoGetsAConnection(t *testing.T) {
 		change func(a, b *testNode)
 		want   bool
 	}{
-		"peers":                           {"a", func(_, _ *testNode) {}, true},
-		"the caller lacks the peer":       {"a", func(a, _ *testNode) { a.hasPeers.Store(false) }, false},
-		"the callee lacks the peer":       {"a", func(_, b *testNode) { b.hasPeers.Store(false) }, false},
-		"another node owns the source":    {"c", func(_, _ *testNode) {}, false},
-		"the node has no such slice":      {"a", func(_, b *testNode) { b.address = b.address.Next() }, false},
-		"the node has an earlier release": {"a", func(_, b *testNode) { b.isOld.Store(true) }, false},
+		"peers":                        {"a", func(_, _ *testNode) {}, true},
+		"the caller lacks the peer":    {"a", func(a, _ *testNode) { a.hasPeers.Store(false) }, false},
+		"the callee lacks the peer":    {"a", func(_, b *testNode) { b.hasPeers.Store(false) }, false},
+		"another node owns the source": {"c", func(_, _ *testNode) {}, false},
+		"the node has no such slice":   {"a", func(_, b *testNode) { b.address = b.address.Next() }, false},
+		"the agent lacks the route":    {"a", func(_, b *testNode) { b.lacksRoute.Store(true) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := startNodes(t, tt.owner)
@@ -158,13 +158,13 @@ func TestConnectionEnds(t *testing.T) {
 
 func TestUnreachableAgentIsAskedAgainLater(t *testing.T) {
 	a, b := startNodes(t, "a")
-	b.isOld.Store(true)
+	b.lacksRoute.Store(true)
 	for range 3 {
 		if _, err := a.dial(t, b.address); err == nil || b.requests.Load() != 1 {
 			t.Fatalf("got %v after %d requests, want an error after one", err, b.requests.Load())
 		}
 	}
-	b.isOld.Store(false)
+	b.lacksRoute.Store(false)
 	a.mu.Lock()
 	a.unreachable[b.Node] = time.Time{}
 	a.mu.Unlock()

@@ -71,9 +71,9 @@ func (e *enroller) send(ctx context.Context, uid uint32) (notice string, err err
 	if !job.IsRegularID(uid) {
 		return "", nil
 	}
-	// A probe spares the name service. A leader of an earlier release answers it with Unimplemented.
+	// A probe spares the name service.
 	_, err = e.leader.Enrol(ctx, &apiv1.EnrolRequest{Uid: uid})
-	if errors.Is(err, errs.NotFound) || errors.Is(err, errs.Unimplemented) {
+	if errors.Is(err, errs.NotFound) {
 		return "", nil
 	} else if err != nil {
 		return "", err

@@ -35,9 +35,8 @@ func TestEnrolmentProbesAndOutlastsItsCaller(t *testing.T) {
 		answer error
 		want   []string
 	}{
-		"needed":          {nil, []string{"", "ada"}},
-		"not needed":      {errs.E(errs.NotFound, "", "not needed"), []string{""}},
-		"earlier release": {errs.E(errs.Unimplemented, "", "unknown method"), []string{""}},
+		"needed":     {nil, []string{"", "ada"}},
+		"not needed": {errs.E(errs.NotFound, "", "not needed"), []string{""}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

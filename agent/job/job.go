@@ -109,7 +109,7 @@ func (t *Job) Release() {
 	t.flushSteps(t.node.Context()) // The leader accepts steps only until it learns of the exit.
 }
 
-// launchRecord returns the job's record. It returns nil before the launch, and for a job launched by an older release.
+// launchRecord returns the job's record. It returns nil before the launch.
 func (t *Job) launchRecord() *workload.JobRecord {
 	return t.Record().Job
 }

@@ -35,16 +35,8 @@ func (t *Job) setTimeLimit(limit workload.TimeLimit) {
 // suspend that process.
 func (t *Job) enforceTimeLimit(ctx context.Context, conn *slicechan.Conn) {
 	r := t.launchRecord()
-	if r == nil { // An older release launched the job, and the keeper enforces its limit.
+	if r == nil { // The limit cannot be enforced without the time of the launch.
 		return
-	}
-	// An agent of release 0.4 did not save changed limits. Its jobs end with the lease, so they can wait for a leader.
-	if r.ID == 0 {
-		select {
-		case <-t.Confirmed():
-		case <-ctx.Done():
-			return
-		}
 	}
 	var expired <-chan time.Time
 	for sent := (workload.TimeLimit{Seconds: -1}); ; {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"net"
-	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -162,9 +161,6 @@ func withStatus[T any](resp T, err error) (T, error) { return resp, apiclient.St
 func (p jobProxy) Submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
 	req.CallerUid = callerUID(ctx)
 	resp, err := p.enroller.submit(ctx, req.CallerUid, func() (*apiv1.SubmitJobResponse, error) { return p.submitter.submit(ctx, req) })
-	if err == nil && req.GetSpec().GetSwitches() > 0 && !resp.SwitchesApply { // a leader of an earlier release drops the field without a notice
-		resp.Notice = strings.TrimPrefix(resp.Notice+"; Runink ignores --switches until all control nodes are upgraded", "; ")
-	}
 	return withStatus(resp, err)
 }
 

@@ -61,11 +61,10 @@ func (s *submitter) submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*a
 	case batch != nil:
 		s.send(ctx, batch)
 	}
-	if queued.id != 0 && req.GetSpec().GetSwitches() == 0 {
+	if queued.id != 0 {
 		return &apiv1.SubmitJobResponse{Id: queued.id, Notice: queued.notice}, nil
 	}
-	// Resubmit the job on its own to get the error, or SwitchesApply. If the job was accepted, its request ID
-	// prevents a duplicate.
+	// Resubmit the job on its own to get the error. If the job was accepted, its request ID prevents a duplicate.
 	return s.leader.Submit(ctx, req)
 }
 

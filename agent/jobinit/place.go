@@ -110,8 +110,7 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 		WithHint("raise the job's --ntasks or --cpus-per-task, check --ntasks-per-node, or use srun --overcommit")
 }
 
-// noteTaskCount warns if a step without a task count runs other tasks than the job was allocated on the step's nodes,
-// which is what release 0.3 ran.
+// noteTaskCount warns if a step without a task count runs other tasks than the job was allocated on the step's nodes.
 func (r *request) noteTaskCount(allocated int32) {
 	if r.Tasks != allocated {
 		r.notices = append(r.notices, fmt.Sprintf("as in Slurm, the step runs %d tasks; set --ntasks=%d for only those that the job has on its nodes", r.Tasks, allocated))

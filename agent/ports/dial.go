@@ -65,7 +65,7 @@ func (r *Router) dialNode(ctx context.Context, n Node, q dialRequest) (net.Conn,
 	if _, err = fmt.Fprintf(c, "%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", Route, address, len(body), body); err == nil {
 		resp, err = http.ReadResponse(in, nil)
 	}
-	if err == nil && resp.StatusCode == http.StatusNotFound { // an agent from an older release also returns this status
+	if err == nil && resp.StatusCode == http.StatusNotFound {
 		err = errNoListener
 	} else if err == nil && resp.StatusCode != http.StatusSwitchingProtocols {
 		reason, readErr := io.ReadAll(io.LimitReader(resp.Body, 1024))

@@ -78,11 +78,7 @@ func (w Worker) tryAddresses(ctx context.Context, addresses []string) error {
 func Describe(ctx context.Context, api v1.MachineServiceClient) (c netboot.Cluster, err error) {
 	trust, err := api.GetTrust(ctx, &v1.GetTrustRequest{})
 	if err != nil {
-		err = apiclient.FromStatus(v1.MachineService_GetTrust_FullMethodName, err)
-		if errors.Is(err, errs.Unimplemented) {
-			return c, nil
-		}
-		return c, err
+		return c, apiclient.FromStatus(v1.MachineService_GetTrust_FullMethodName, err)
 	}
 	chain, err := pki.ParseChain(trust.AuthorityChain)
 	for _, root := range pki.Roots(chain) {

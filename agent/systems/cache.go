@@ -249,8 +249,7 @@ func (c *Cache) Refresh(ctx context.Context) error {
 func (c *Cache) Run(ctx context.Context) {
 	defer c.unmount()
 	for synced := false; ctx.Err() == nil; {
-		// Do not log errors: a leader from an older release does not support systems, and a missing leader is
-		// reported elsewhere.
+		// Do not log errors, because a missing leader is reported elsewhere.
 		_, err := c.syncWithLeader(ctx, "", nil)
 		synced = synced || err == nil
 		needed, progress := c.needed(), false

@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/data/dataset"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -40,7 +39,7 @@ func warnOfChanges(c *cobra.Command, plans []*plan.Plan) {
 	for _, w := range warnings {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", clibase.AppendEscaped(nil, []byte(w), ""))
 	}
-	if err != nil && errs.KindOf(err) != errs.Unimplemented { // older releases have no catalog
+	if err != nil {
 		fmt.Fprintf(c.ErrOrStderr(), "note: cannot check the catalog for breaking changes (use --offline to skip the check): %v\n", err)
 	}
 }

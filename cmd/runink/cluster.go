@@ -281,7 +281,7 @@ func describeVoters(st *v1.ClusterStatusResponse) string {
 // describeStateVersion describes the state version that control nodes may write. It also lists the nodes that must
 // be upgraded before the cluster can use a newer version.
 func describeStateVersion(st *v1.ClusterStatusResponse) string {
-	currentVersion := max(st.GetStateVersion(), 1) // servers of release 0.1 do not report a version
+	currentVersion := st.GetStateVersion()
 	if outdatedNodes := st.GetUpgradeFirst(); len(outdatedNodes) > 0 {
 		return fmt.Sprintf("%d; %d once these nodes are upgraded and running: %s", currentVersion, st.GetNewestStateVersion(), strings.Join(outdatedNodes, ", "))
 	}
@@ -326,9 +326,7 @@ func newClusterStatusCmd() *cobra.Command {
 					row(w, "damaged", st.GetRebuilding())
 				}
 				row(w, "keys at rest", st.GetKekProtection())
-				if st.GetSealingKey() != "" { // release 0.1 does not report the key
-					row(w, "secrets", describeSealingKey(st))
-				}
+				row(w, "secrets", describeSealingKey(st))
 				row(w, "state version", describeStateVersion(st))
 			})
 		}),

@@ -106,7 +106,7 @@ when the backup was taken.`,
 }
 
 func clusterRestore(c *cobra.Command, api *apiclient.Client, f *backup.File, recovery string) error {
-	index, err := backup.Restore(c.Context(), api, f.Path, recovery, c.ErrOrStderr())
+	index, err := backup.Restore(c.Context(), api, f.Path, recovery)
 	if err != nil {
 		return err
 	}

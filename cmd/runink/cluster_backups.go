@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -51,7 +50,7 @@ func newClusterBackupsCmd() *cobra.Command {
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			st, err := v1.NewBackupServiceClient(api).Get(c.Context(), &v1.GetBackupsRequest{})
 			if err != nil {
-				return explainOldCluster(err)
+				return err
 			}
 			return emit(c, st, func(w io.Writer) { printBackups(w, st) })
 		}),
@@ -86,7 +85,7 @@ node. The backups do not contain the recovery key, which you must keep elsewhere
 			req.Every = durationpb.New(every)
 			st, err := v1.NewBackupServiceClient(api).Set(c.Context(), req)
 			if err != nil {
-				return explainOldCluster(err)
+				return err
 			}
 			return awaitBackup(c, api, st)
 		}),
@@ -106,21 +105,13 @@ func newClusterBackupsNowCmd() *cobra.Command {
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			st, err := v1.NewBackupServiceClient(api).Start(c.Context(), &v1.StartBackupRequest{})
 			if err != nil {
-				return explainOldCluster(err)
+				return err
 			}
 			return awaitBackup(c, api, st)
 		}),
 	}
 	addOutputFlag(c)
 	return c
-}
-
-func explainOldCluster(err error) error {
-	if errors.Is(err, errs.Unimplemented) {
-		return errs.E(errs.Unimplemented, "", "the cluster needs an upgrade for automatic backups").
-			WithHint("upgrade all control nodes; until then, use `runink cluster snapshot`")
-	}
-	return err
 }
 
 func awaitBackup(c *cobra.Command, api *apiclient.Client, st *v1.Backups) (err error) {

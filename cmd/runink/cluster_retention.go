@@ -28,7 +28,7 @@ Runs that exceed the count limit are deleted within minutes. Runs, lineage and j
 limit are deleted only after the leader has seen them as expired for an hour, so a brief clock error
 deletes nothing. Bundles, inputs and outputs are deleted with the last run that references them.
 
-If a cluster has ever run release 0.1, it keeps runs and lineage forever by default.`,
+A cluster that was created before retention existed keeps runs and lineage forever by default.`,
 		Example: "  runink cluster retention\n  runink cluster retention --run-age 30d --runs 20000",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			client := v1.NewClusterServiceClient(api)

@@ -53,7 +53,7 @@ cluster. Running it again during a rotation shows the progress and does not star
 					return
 				}
 				fmt.Fprintf(w, "The old CA, %s, is still trusted because these nodes do not have a new certificate yet: %s.\n"+
-					"The cluster revokes it once they do. Nodes that run release 0.1 take up to 16 hours.\n", a.GetFormer(), strings.Join(a.GetWaitingFor(), ", "))
+					"The cluster revokes it once they do.\n", a.GetFormer(), strings.Join(a.GetWaitingFor(), ", "))
 			})
 		}),
 	}

@@ -102,15 +102,11 @@ func remedies(reasons []*v1.PlacementReason) []string {
 		step, ok := byDimension[dimension]
 		switch {
 		case r.Dimension == "label" && r.Wanted == feature.NodePipelineGPUs:
-			step = "add a worker with GPUs, upgrade the workers that have GPUs, or remove gpu= from @requires and resubmit"
+			step = "add a worker with GPUs, or remove gpu= from @requires and resubmit"
 		case r.Dimension == "label" && r.Wanted == feature.NodeSystems:
 			step = "add a worker that can mount systems: one that boots the image, or a host that runs jobs"
-		case r.Dimension == "label" && r.Wanted == feature.NodeStreams:
-			step = "upgrade the workers, because their release does not support streaming pipelines"
 		case r.Dimension == "label" && r.Wanted == feature.NodePlanVersion6:
 			step = "upgrade the workers, because their release cannot read the plan of this bundle: runink node upgrade"
-		case r.Dimension == "label" && r.Wanted == feature.NodeLinks:
-			step = "upgrade the workers, because their release cannot connect the slices of this bundle"
 		case r.Dimension == "label" && strings.TrimPrefix(r.Wanted, "!") == model.LabelARM64:
 			step = "to also use nodes of the other architecture, run the pipeline with --arch amd64,arm64"
 		case ok:

@@ -213,9 +213,6 @@ type herdTables struct{ clusterTables }
 
 func (t herdTables) Names(ctx context.Context, herd string) (names []string, _ error) {
 	resp, err := v1.NewTableServiceClient(t.api).List(ctx, &v1.ListTablesRequest{Herd: herd})
-	if errors.Is(err, errs.Unimplemented) { // An earlier release has no tables, but can run the other pipelines.
-		return nil, nil
-	}
 	for _, found := range resp.GetTables() {
 		names = append(names, found.Name)
 	}

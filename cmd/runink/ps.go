@@ -81,26 +81,19 @@ With a run ID, show each of the run's slices with its node and progress.`,
 // runsPerPage is the maximum number of runs in one response.
 const runsPerPage = 500
 
-// fetchRuns returns up to limit runs, newest first, or all matching runs if limit is 0. Servers of release 0.1
-// ignore req.Live and also return finished runs, so fetchRuns filters those out.
+// fetchRuns returns up to limit runs, newest first, or all matching runs if limit is 0.
 func fetchRuns(ctx context.Context, cl v1.RunServiceClient, req *v1.ListRunsRequest, limit int) (*v1.ListRunsResponse, error) {
 	all := &v1.ListRunsResponse{}
-	for legacyServer := false; ; {
+	for {
 		req.Limit = runsPerPage
-		if limit > 0 && !legacyServer {
+		if limit > 0 {
 			req.Limit = int32(min(runsPerPage, limit-len(all.Runs)))
 		}
 		page, err := cl.List(ctx, req)
 		if err != nil {
 			return nil, err
 		}
-		for _, r := range page.Runs {
-			if req.Live && finalState(r.State) {
-				legacyServer = true
-			} else if limit == 0 || len(all.Runs) < limit {
-				all.Runs = append(all.Runs, r)
-			}
-		}
+		all.Runs = append(all.Runs, page.Runs...)
 		if len(page.Runs) < int(req.Limit) || limit > 0 && len(all.Runs) == limit {
 			return all, nil
 		}

@@ -16,9 +16,8 @@ import (
 // runList is a fake that serves List from a fixed list of runs, newest first.
 type runList struct {
 	v1.RunServiceClient
-	runs   []*v1.Run
-	legacy bool // simulate an older server that ignores the live filter
-	calls  int
+	runs  []*v1.Run
+	calls int
 }
 
 func (l *runList) List(_ context.Context, req *v1.ListRunsRequest, _ ...grpc.CallOption) (*v1.ListRunsResponse, error) {
@@ -26,7 +25,7 @@ func (l *runList) List(_ context.Context, req *v1.ListRunsRequest, _ ...grpc.Cal
 	out := &v1.ListRunsResponse{}
 	started := req.Before == ""
 	for _, r := range l.runs {
-		if started && (l.legacy || !req.Live || !finalState(r.State)) && len(out.Runs) < int(req.Limit) {
+		if started && (!req.Live || !finalState(r.State)) && len(out.Runs) < int(req.Limit) {
 			out.Runs = append(out.Runs, proto.CloneOf(r))
 		}
 		started = started || r.Id == req.Before
@@ -34,7 +33,7 @@ func (l *runList) List(_ context.Context, req *v1.ListRunsRequest, _ ...grpc.Cal
 	return out, nil
 }
 
-// Active runs are found after any number of finished runs, with both old and new servers.
+// Active runs are found after any number of finished runs.
 func TestFetchRuns(t *testing.T) {
 	var runs []*v1.Run
 	for i := range 2*runsPerPage + 10 {
@@ -47,20 +46,17 @@ func TestFetchRuns(t *testing.T) {
 	live := []string{"r7", fmt.Sprintf("r%d", runsPerPage+7), fmt.Sprintf("r%d", 2*runsPerPage+7)}
 	for _, c := range []struct {
 		name  string
-		old   bool
 		live  bool
 		limit int
 		want  []string
 		calls int
 	}{
-		{"live", false, true, 0, live, 1},
-		{"live, from an old server", true, true, 0, live, 3},
-		{"the newest live runs, from an old server", true, true, 2, live[:2], 3},
-		{"any", false, false, 2, []string{"r0", "r1"}, 1},
-		{"more than one page", false, false, runsPerPage + 1, nil, 2},
+		{"live", true, 0, live, 1},
+		{"any", false, 2, []string{"r0", "r1"}, 1},
+		{"more than one page", false, runsPerPage + 1, nil, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := &runList{runs: runs, legacy: c.old}
+			l := &runList{runs: runs}
 			got, err := fetchRuns(t.Context(), l, &v1.ListRunsRequest{Live: c.live}, c.limit)
 			if err != nil {
 				t.Fatal(err)

@@ -93,17 +93,13 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 	return parent, put
 }
 
-// putSite stores records. It first checks that the cluster knows all their settings, because an earlier release would
-// store the records without them.
+// putSite stores records. It first checks the cluster's release, because one that is too old would store the records
+// without some settings.
 func putSite(ctx context.Context, api *apiclient.Client, s *v1.Site) error {
-	status, err := v1.NewClusterServiceClient(api).Status(ctx, &v1.ClusterStatusRequest{})
-	if err != nil {
+	if err := apiclient.RequireRelease(ctx, api); err != nil {
 		return err
 	}
-	if err := site.CheckFeatures(s, uint16(status.StateVersion)); err != nil {
-		return err
-	}
-	_, err = v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: s})
+	_, err := v1.NewSiteServiceClient(api).Put(ctx, &v1.PutSiteRequest{Site: s})
 	return err
 }
 

@@ -2,12 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/configedit"
-	"github.com/runink/runink/internal/errs"
 )
 
 // editSiteSettings changes a section of the site that has a single record, and returns the resulting site. edit applies
@@ -18,17 +16,13 @@ func editSiteSettings(ctx context.Context, api *apiclient.Client, section string
 	if err != nil {
 		return nil, err
 	}
-	changed := edit(stored)
-	if changed == nil {
+	if edit(stored) == nil {
 		return stored, nil
 	}
 	_, err = configedit.Edit(ctx, api, []string{section}, func(config *v1.Configuration) error {
 		config.Site = edit(config.Site)
 		return nil
 	})
-	if errors.Is(err, errs.Unimplemented) { // Before state version 5, a cluster cannot detect concurrent changes.
-		err = putSite(ctx, api, changed)
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -2,16 +2,12 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/feature"
-	"github.com/runink/runink/internal/slurm/job/notation"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
@@ -49,9 +45,6 @@ func newSlurmCmd() *cobra.Command {
 			return err
 		}
 		s := cmp.Or(stored.Slurm, &v1.SlurmSettings{})
-		if err := warnOfOlderSubmitHosts(c, api, s); err != nil {
-			return err
-		}
 		return emit(c, s, func(w io.Writer) {
 			row(w, "RELEASE", "FIRST JOB ID", "FORWARD TO", "JOBS")
 			row(w, cmp.Or(s.Release, plain.Release2205), max(s.FirstJobId, 1), cmp.Or(s.ForwardTo, "-"), settingsText(s.Jobs))
@@ -60,22 +53,4 @@ func newSlurmCmd() *cobra.Command {
 	addClientFlags(c)
 	addOutputFlag(c)
 	return c
-}
-
-// warnOfOlderSubmitHosts names the submit hosts whose release does not know the settings.
-func warnOfOlderSubmitHosts(c *cobra.Command, api *apiclient.Client, s *v1.SlurmSettings) error {
-	if s.ForwardTo == "" && s.Release != plain.Release2411 {
-		return nil
-	}
-	list, err := v1.NewNodeServiceClient(api).List(c.Context(), &v1.ListNodesRequest{})
-	var older []string
-	for _, n := range list.GetNodes() {
-		if n.Labels[model.LabelSubmit] == "true" && n.Labels[feature.NodeSlurmSettings] == "" {
-			older = append(older, n.Name)
-		}
-	}
-	if len(older) > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: the commands on %s ignore --release and --forward-to until you upgrade them with `runink node upgrade`\n", notation.CompressHosts(older))
-	}
-	return err
 }

@@ -30,7 +30,7 @@ authenticates both ends, so SSH needs no keys. Add these lines to ~/.ssh/config,
 			id, node, _ := strings.Cut(strings.TrimPrefix(args[0], "job-"), ".")
 			err := execute(c, id, node, &v1.StepShape{}, &v1.StepLaunch{Args: asBytes([]string{server}), PreserveEnv: true}, nil)
 			if e, ok := errors.AsType[*errs.Error](err); ok && strings.Contains(e.Error(), server) {
-				return e.WithHint("nodes that run an earlier release have no SSH server; use `runink exec %s -- bash`", id)
+				return e.WithHint("the job's node has no SSH server; use `runink exec %s -- bash`", id)
 			}
 			return err
 		},

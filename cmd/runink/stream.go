@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -93,8 +91,6 @@ func releaseStream(c *cobra.Command, api *apiclient.Client, herd, name string) e
 	release, err := v1.NewStreamServiceClient(api).Release(c.Context(), &v1.ReleaseStreamRequest{Herd: herd, Name: name})
 	warning := release.GetWarning()
 	switch {
-	case errors.Is(err, errs.Unimplemented):
-		warning = "the control nodes run an older release"
 	case err != nil:
 		return err
 	case release.Run != "":

@@ -73,7 +73,7 @@ func (t clusterTables) Find(ctx context.Context, herd, name string, version int)
 	}
 	err = t.call(ctx, func(ctx context.Context, cl v1.TableServiceClient) error {
 		found, err := cl.Get(ctx, &v1.GetTableRequest{Herd: herd, Name: name, Version: int32(version)})
-		if errors.Is(err, errs.NotFound) || errors.Is(err, errs.Unimplemented) { // An earlier release has no tables.
+		if errors.Is(err, errs.NotFound) {
 			return table.NotFound(name, "herd "+herd)
 		} else if err != nil {
 			return err

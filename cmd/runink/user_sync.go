@@ -11,7 +11,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/getent"
 	"github.com/runink/runink/internal/slurm/slurmconf"
 )
@@ -37,11 +36,6 @@ removed only if sssctl confirms that the directory is online.`,
 			if err != nil {
 				return err
 			}
-			status, err := v1.NewClusterServiceClient(api).Status(c.Context(), &v1.ClusterStatusRequest{})
-			if err != nil {
-				return err
-			}
-			sync.Follow = feature.SlurmSites.In(uint16(status.StateVersion))
 			changes, err := sync.Plan(c.Context(), recorded)
 			if err == nil && !dryRun {
 				err = applyUserChanges(c.Context(), api, changes)

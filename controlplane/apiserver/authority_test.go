@@ -13,7 +13,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/apiserver"
-	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/internal/apiclient"
@@ -290,26 +289,7 @@ func handshake(addr string, c *inprocess.Cluster, cert *tls.Certificate) error {
 // Invalid rotation requests are rejected and change nothing, and a repeated request returns its original response.
 func TestInvalidCARotations(t *testing.T) {
 	c := inprocess.New(t)
-	n1 := c.NewNode("n1", nil, "")
-	n1.Config.StateVersion = 1
-	c.StartNode(n1)
-	if _, err := c.SendBootstrap(n1, "bootstrap-1"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := rotateCA(c, "rotate-1"); !errors.Is(err, errs.Conflict) || errs.HintOf(err) == "" {
-		t.Errorf("rotation at state version 1: got %v, want Conflict with a hint", err)
-	}
-	n1.Stop(t)
-	n1.Config.StateVersion = 0
-	c.StartNode(n1)
-	c.Eventually("raised", func() error {
-		st, err := v1.NewClusterServiceClient(c.Operator()).Status(c.Context(), &v1.ClusterStatusRequest{})
-		if err == nil && st.GetStateVersion() != barn.StateVersion {
-			err = fmt.Errorf("state version %d", st.GetStateVersion())
-		}
-		return err
-	})
-
+	c.Bootstrap()
 	cluster := v1.NewClusterServiceClient(c.Operator())
 	before, err := cluster.GetAuthority(c.Context(), &v1.GetAuthorityRequest{})
 	if err != nil {

@@ -379,10 +379,7 @@ func (s *server) commitBootstrap(ctx context.Context, p identity.Bootstrap) (n i
 	}
 	// Raise the state version before responding. As soon as the response arrives, the operator may restore a backup
 	// that already has the higher state version.
-	if version := s.o.Config.StateVersion; version > 1 {
-		err = s.host.Barn.RaiseStateVersion(ctx, version)
-	}
-	return n, err
+	return n, s.host.Barn.RaiseStateVersion(ctx, s.o.Config.StateVersion)
 }
 
 // bootstrapped serves BootstrapService on a node that already belongs to a cluster.

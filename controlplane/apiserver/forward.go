@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
@@ -29,15 +28,6 @@ func (r *router) forward(ctx context.Context, md metadata.MD, p service.Caller, 
 	m, ok := r.methods[method]
 	if !ok {
 		return nil, errs.E(errs.Unimplemented, "forward", "unknown method %s", method)
-	}
-	if check := r.policy[method].CheckForward; check != nil {
-		v, err := r.barn.View(ctx, barn.Stale)
-		if err != nil {
-			return nil, err
-		}
-		if err := check(req, v.StateVersion()); err != nil {
-			return nil, err
-		}
 	}
 	out, err := protoregistry.GlobalTypes.FindMessageByName(m.Output().FullName())
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/controlplane/services/cluster"
 	"github.com/runink/runink/internal/accept"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
@@ -33,17 +34,24 @@ func (s *server) lead(ctx context.Context) {
 		}
 		lctx, cancel := context.WithCancel(ctx)
 		stop := context.AfterFunc(l.Context(), cancel)
-		var wg sync.WaitGroup
-		for name, loop := range s.leaderLoops { // A loop that fails is restarted without affecting the others.
-			wg.Go(func() { s.retryLoop(lctx, name, func() error { return loop(lctx) }) })
+		if s.awaitMigration(lctx) == nil {
+			s.runLeaderLoops(lctx)
 		}
-		wg.Wait() // the loops return when lctx ends
 		stop()
 		cancel()
 		if ctx.Err() != nil {
 			return
 		}
 	}
+}
+
+// runLeaderLoops returns when ctx has ended. A loop that fails is restarted without affecting the others.
+func (s *server) runLeaderLoops(ctx context.Context) {
+	var wg sync.WaitGroup
+	for name, loop := range s.leaderLoops {
+		wg.Go(func() { s.retryLoop(ctx, name, func() error { return loop(ctx) }) })
+	}
+	wg.Wait()
 }
 
 // errNotReplicated means that this replica has just joined and has not received any state yet.
@@ -133,6 +141,9 @@ func (s *server) updateIdentity(ctx context.Context) error {
 	if !u.Changes(n) && !issuerChanged {
 		return nil
 	}
+	if err := s.checkMigrated(ctx); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.Config.TimeScale.Apply(10*time.Second))
 	defer cancel()
 	id := apiclient.NewRequestID()
@@ -191,11 +202,14 @@ func (s *server) watchHealth(ctx context.Context) {
 	for ctx.Err() == nil {
 		n, ok := s.host.Peers.LeaderNode()
 		member, damage := cluster.HasJoined(s.host.Barn), s.host.Barn.Rebuilding()
-		if current := fmt.Sprint(n.Name, ok, member, damage); current != last {
+		migration := s.checkMigrated(ctx)
+		if current := fmt.Sprint(n.Name, ok, member, damage, migration); current != last {
 			last = current
 			switch {
 			case damage != "":
 				s.status(nodecfg.StateStarting, "the state is damaged: "+damage, "a leader sends a new copy; if this lasts, run `runink doctor`", nodecfg.DetailCluster, nodecfg.ClusterDamaged)
+			case migration != nil:
+				s.status(nodecfg.StateStarting, migration.Error(), errs.HintOf(migration), nodecfg.DetailCluster, "member")
 			case !ok:
 				s.status(nodecfg.StateStarting, "looking for a leader", "a majority of the control nodes must be up", nodecfg.DetailCluster, "member")
 			case !member:

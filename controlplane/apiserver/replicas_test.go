@@ -393,7 +393,7 @@ func TestStreamEndsWithItsNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hello := &v1.AgentMessage{Message: &v1.AgentMessage_Hello{Hello: &v1.Hello{Node: "w1", BootId: "b1", Capacity: &v1.Resources{MilliCpu: 1000, Memory: 1 << 30}}}}
+	hello := &v1.AgentMessage{Message: &v1.AgentMessage_Hello{Hello: &v1.Hello{Node: "w1", BootId: "b1", Features: inprocess.ReleaseFeatures(), Capacity: &v1.Resources{MilliCpu: 1000, Memory: 1 << 30}}}}
 	if err := s.Send(hello); err != nil {
 		t.Fatal(err)
 	}

@@ -40,6 +40,7 @@ type router struct {
 	keys     *replica.Keyring
 	log      *slog.Logger
 
+	checkMigrated  func(context.Context) error
 	submissions    *service.SubmissionLog
 	anonymousCalls *accept.Shares // counts unauthenticated calls
 	// calls and requests count calls per herd; see maxCallsPerHerd and maxRequestsPerHerd.
@@ -54,13 +55,13 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 		err = r.finish(info.FullMethod, recover(), err)
 		r.recordSubmission(ctx, info.FullMethod, req, started, err)
 	}()
-	ctx, md, p, known, err := r.identify(ctx)
-	if err != nil && known {
-		return nil, err
+	ctx, md, p, known, authErr := r.identify(ctx)
+	if authErr != nil && known {
+		return nil, authErr
 	}
-	rule, ok := r.policy[info.FullMethod]
-	if !ok {
-		return nil, errs.E(errs.Denied, info.FullMethod, "no policy rule allows this method")
+	rule, err := r.ruleOf(ctx, info.FullMethod)
+	if err != nil {
+		return nil, err
 	}
 	msg, ok := req.(proto.Message)
 	if !ok {
@@ -78,7 +79,7 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 			ctx = service.WithCaller(ctx, p)
 		}
 	} else if !known {
-		return nil, err
+		return nil, authErr
 	}
 	if p, err = rule.Authorize(info.FullMethod, p); err != nil {
 		return nil, err
@@ -98,6 +99,18 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	}
 	r.setHeader(ctx, r.controlNodes(p))
 	return handle(ctx, req)
+}
+
+// ruleOf returns the rule of a method that this replica serves now.
+func (r *router) ruleOf(ctx context.Context, method string) (service.Rule, error) {
+	rule, ok := r.policy[method]
+	if !ok {
+		return rule, errs.E(errs.Denied, method, "no policy rule allows this method")
+	}
+	if servedDuringMigration(method) {
+		return rule, nil
+	}
+	return rule, r.checkMigrated(ctx)
 }
 
 // controlNodes returns the header that tells an authenticated caller where the control nodes are. Only the leader
@@ -144,13 +157,13 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	defer func() {
 		err = r.finish(info.FullMethod, recover(), err)
 	}()
-	ctx, md, p, known, err := r.identify(ss.Context())
-	if err != nil && known {
-		return err
+	ctx, md, p, known, authErr := r.identify(ss.Context())
+	if authErr != nil && known {
+		return authErr
 	}
-	rule, ok := r.policy[info.FullMethod]
-	if !ok {
-		return errs.E(errs.Denied, info.FullMethod, "no policy rule allows this method")
+	rule, err := r.ruleOf(ctx, info.FullMethod)
+	if err != nil {
+		return err
 	}
 	if !r.isLeader() {
 		switch {
@@ -164,7 +177,7 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 			ctx = service.WithCaller(ctx, p)
 		}
 	} else if !known {
-		return err
+		return authErr
 	}
 	if p, err = rule.Authorize(info.FullMethod, p); err != nil {
 		return err

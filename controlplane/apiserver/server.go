@@ -96,6 +96,8 @@ type Options struct {
 	Leases runs.Timing
 	// TuneServices may modify the service definitions. Optional, for tests.
 	TuneServices func(service.Set)
+	// MinStateVersion lets tests write state as an earlier release did. Optional; the default is barn.MinStateVersion.
+	MinStateVersion uint16
 	// Ready is called with the API address once the server is listening. Optional, for tests.
 	Ready func(net.Addr)
 }
@@ -138,6 +140,10 @@ func run(ctx context.Context, o Options, recovery *barn.Recovery) (err error) {
 	}
 	if !o.Config.Role.Control() {
 		return errs.E(errs.Invalid, op, "node %s has role %s", o.Config.Node, o.Config.Role).WithField("role").WithHint("only control nodes run a server")
+	}
+	if o.Config.StateVersion < o.MinStateVersion {
+		return errs.E(errs.Invalid, op, "this release cannot hold the state version below %d", o.MinStateVersion).WithField("stateversion").
+			WithHint("remove runink.stateversion=%d from the kernel arguments, or --state-version from the server's flags", o.Config.StateVersion)
 	}
 	m, err := o.NodeDir.MemberOf(o.Config.Cluster, o.Config.Node, o.Config.CA)
 	switch {
@@ -195,6 +201,9 @@ func setDefaults(o *Options) {
 	if o.Config.StateVersion == 0 || o.Config.StateVersion > barn.StateVersion {
 		o.Config.StateVersion = barn.StateVersion
 	}
+	if o.MinStateVersion == 0 {
+		o.MinStateVersion = barn.MinStateVersion
+	}
 	if o.Config.TimeScale == 0 {
 		o.Config.TimeScale = 1
 	}
@@ -230,6 +239,8 @@ type server struct {
 	serving           atomic.Bool // host is set, and the node serves the full API as a cluster member
 	address           *address.Manager
 	membership        pki.Member
+
+	migrationWait atomic.Pointer[string] // what the migration of old state is waiting for; nil if there is none
 }
 
 // status reports this replica's status to the console. details holds additional key-value pairs.
@@ -324,7 +335,7 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry,
 	srv, cli := pki.ReplicaTLS(s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, accept)
 	conf := barn.Config{
 		ID: m.RaftID, Dir: s.o.BarnDir, Registry: reg, TimeScale: s.o.Config.TimeScale, Logger: s.log,
-		Fatal: s.stop, Recovery: s.recovery, OnTrial: s.o.OnTrial,
+		Fatal: s.stop, Recovery: s.recovery,
 		HadState: iss.HasAuthorities() && !m.Bootstrapping, // They are copied from the state.
 		Transport: barn.Transport{
 			Listen: s.o.RaftListen, Server: srv, Client: cli, Network: s.o.Network,
@@ -360,7 +371,7 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 	r := &router{
 		auth: s.auth, policy: s.host.Policy, methods: apiMethods(), validate: validator,
 		isLeader: s.host.Barn.IsLeader, barn: s.host.Barn, peers: s.host.Peers, keys: s.host.Keys, log: s.log,
-		submissions:    &s.host.Submissions,
+		submissions: &s.host.Submissions, checkMigrated: s.checkMigrated,
 		anonymousCalls: accept.NewShares(maxAnonymousCalls, maxAnonymousCallsPerAddress),
 		calls:          bounded.NewSlots(0, maxCallsPerHerd), requests: bounded.NewSlots(0, maxRequestsPerHerd),
 	}
@@ -396,6 +407,7 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 		f.committed.Store(true)
 		wg.Go(f.close) // responds to the operator and stops the bootstrap stage
 	}
+	wg.Go(func() { s.retryLoop(ctx, "migration", func() error { return s.migrate(ctx) }) })
 	wg.Go(func() { s.lead(ctx) })
 	wg.Go(func() { s.maintainIdentity(ctx) })
 	wg.Go(func() { s.recertifyLoop(ctx) })

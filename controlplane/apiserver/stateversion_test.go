@@ -1,12 +1,10 @@
 package apiserver_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -22,16 +20,16 @@ func TestStateVersionFollowsTheOldestControlNode(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	c := inprocess.New(t)
 	n1 := c.NewNode("n1", nil, "")
-	n1.Config.StateVersion = 1 // behave like the previous release
+	n1.Config.StateVersion = barn.MinStateVersion // behave like the previous release
 	c.StartNode(n1)
 	if _, err := c.SendBootstrap(n1, "bootstrap-1"); err != nil {
 		t.Fatal(err)
 	}
 	tok := c.CreateToken("n2", "control+worker")
 	n2 := c.NewNode("n2", []string{n1.Addr}, tok.GetToken())
-	n2.Config.StateVersion = 1
+	n2.Config.StateVersion = barn.MinStateVersion
 	o := n2.JoinOptions()
-	o.StateVersion = 1
+	o.StateVersion = barn.MinStateVersion
 	if _, err := apiclient.Join(c.Context(), o); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +49,7 @@ func TestStateVersionFollowsTheOldestControlNode(t *testing.T) {
 			return nil
 		})
 	}
-	waitVersion(1)
+	waitVersion(barn.MinStateVersion)
 	leader, other := c.Leader(), n1
 	if leader == n1 {
 		other = n2
@@ -68,21 +66,14 @@ func TestStateVersionFollowsTheOldestControlNode(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	waitVersion(1, other.Name)
-	// The older replica would reject a secret that the cluster itself owns, such as the certificate for its external
-	// address. No such secret may be written yet.
-	cert, key := inprocess.SelfSignedPair(t, "runink.test", time.Now().Add(30*time.Minute))
-	_, err := v1.NewClusterServiceClient(c.Operator()).SetAddress(c.Context(), &v1.SetAddressRequest{Url: "https://runink.test", Certificate: cert, Key: key})
-	if err == nil || bytes.Contains(c.Snapshot(), []byte("address/certificate")) {
-		t.Errorf("a certificate was stored at state version 1: %v", err)
-	}
+	waitVersion(barn.MinStateVersion, other.Name)
 	other.OnTrial.Store(true)
 	upgrade(other)
 	for _, n := range []*inprocess.Node{other, leader, other} {
 		if _, err := v1.NewClusterServiceClient(c.Operator()).TransferLeadership(c.Context(), &v1.TransferLeadershipRequest{Node: n.Name, RequestId: apiclient.NewRequestID()}); err != nil {
 			t.Fatal(err)
 		}
-		waitVersion(1, other.Name)
+		waitVersion(barn.MinStateVersion, other.Name)
 	}
 	other.OnTrial.Store(false)
 	waitVersion(barn.StateVersion)
@@ -91,9 +82,9 @@ func TestStateVersionFollowsTheOldestControlNode(t *testing.T) {
 	n3 := c.NewNode("n3", []string{n1.Addr}, tok.GetToken())
 	n3.Config.Role = "control"
 	o = n3.JoinOptions()
-	o.StateVersion = 0
+	o.StateVersion = barn.MinStateVersion
 	if _, err := apiclient.Join(c.Context(), o); !errors.Is(err, errs.Conflict) {
-		t.Errorf("join of a control node of the first release: got %v, want Conflict", err)
+		t.Errorf("join of a control node of the previous release: got %v, want Conflict", err)
 	}
 	o.StateVersion = barn.StateVersion
 	if _, err := apiclient.Join(c.Context(), o); err != nil {

@@ -24,7 +24,7 @@ func Register(reg *barn.Registry) {
 	reg.Handle(CmdRegister, 1, register)
 	reg.Handle(CmdForget, 1, forgetByTime)
 	reg.Handle(CmdForget, 2, forget)
-	reg.Handle(CmdSetStore, 1, setStore, barn.Since(3))
+	reg.Handle(CmdSetStore, 1, setStore)
 }
 
 // registration is the payload of CmdRegister.

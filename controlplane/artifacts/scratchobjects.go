@@ -16,7 +16,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // A slice on a node without a disk keeps its temporary files in the S3 store, as scratch objects. Barn does not know
@@ -47,7 +46,7 @@ type scratchUsage struct {
 // KeepsScratch reports whether new slices can keep temporary files in the S3 store.
 func KeepsScratch(v barn.View) (bool, error) {
 	set, _, err := ReadSetting(v)
-	return feature.ScratchInStore.In(v.StateVersion()) && set.writesObjects() && !set.Inherited, err
+	return set.writesObjects() && !set.Inherited, err
 }
 
 // HasScratchOwners reports whether the leader knows of a running slice with scratch objects.

@@ -129,7 +129,7 @@ func (s *Store) committedView(ctx context.Context) (barn.View, error) {
 		return barn.View{}, err
 	}
 	newest, err := apiv1.NewArtifactServiceClient(conn).Committed(ctx, &apiv1.CommittedIndexRequest{})
-	if err != nil && apiCode(err) != codes.Unimplemented { // A leader of an older release does not support temporary blobs.
+	if err != nil {
 		return barn.View{}, err
 	}
 	for {

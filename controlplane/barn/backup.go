@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // Backup writes a backup of the state in this view to w. It does not block reads or writes.
@@ -77,12 +76,9 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 	if !b.IsLeader() {
 		return Result{}, b.leader.notLeader(op)
 	}
-	var begin uint64
-	throughLog := feature.AtomicRestore.In(b.fsm.version())
-	if throughLog {
-		if begin, err = b.proposeRestoreStep(ctx, cmdRestoreBegin, nil); err != nil {
-			return Result{}, errs.Wrap(op, err)
-		}
+	begin, err := b.proposeRestoreStep(ctx, cmdRestoreBegin, nil)
+	if err != nil {
+		return Result{}, errs.Wrap(op, err)
 	}
 	if err := b.alignStateVersion(s); err != nil {
 		return Result{}, errs.Wrap(op, err)
@@ -114,12 +110,7 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 	if err != nil {
 		return Result{}, errs.E(errs.Unavailable, op, "%w", err)
 	}
-	if throughLog {
-		err = b.restoreThroughLog(ctx, begin, f, size)
-	} else {
-		err = b.restoreAsSnapshot(ctx, s.index, f, size)
-	}
-	if err != nil {
+	if err := b.restoreThroughLog(ctx, begin, f, size); err != nil {
 		return Result{}, errs.Wrap(op, err)
 	}
 	return result, nil

@@ -32,18 +32,9 @@ func backup(t testing.TB, b *Barn) []byte {
 
 func TestRestoreReplacesTheClusterState(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
-	for _, version := range []uint16{4, StateVersion} {
-		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
-			t.Parallel()
-			testRestoreReplaces(t, version)
-		})
-	}
-}
-
-func testRestoreReplaces(t *testing.T, version uint16) {
 	c := newCluster(t, 3, 2) // With the race detector, a restore takes longer than the election timeout at testScale.
 	l := c.leader(nil)
-	if err := l.barn().RaiseStateVersion(t.Context(), version); err != nil {
+	if err := l.barn().RaiseStateVersion(t.Context(), StateVersion); err != nil {
 		t.Fatal(err)
 	}
 	mustPropose(t, l.barn(), cmd("put", "a=1"))
@@ -143,45 +134,8 @@ func TestRestoreOnPartitionedLeader(t *testing.T) {
 	requireConverged(t, c)
 }
 
-// The leader loses power while it is the only replica that has the backup. The followers continue without the
-// backup. After the old leader restarts, it also discards the backup, whether or not its log has been truncated.
-func TestInterruptedRestore(t *testing.T) {
-	testenv.Needs(t, testenv.Time)
-	for _, truncated := range []bool{false, true} {
-		t.Run(fmt.Sprintf("truncated=%v", truncated), func(t *testing.T) {
-			c := newCluster(t, 3, testScale)
-			l := c.leader(nil)
-			mustPropose(t, l.barn(), cmd("put", "a=1"))
-			saved := backup(t, l.barn())
-			if truncated {
-				bulk := strings.Repeat("x", 1000)
-				for i := range 300 {
-					mustPropose(t, l.barn(), cmd("put", fmt.Sprintf("k%d=%s", i%9, bulk)))
-				}
-				for _, n := range c.nodes {
-					if err := n.barn().raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-						t.Fatal(err)
-					}
-				}
-			}
-			mustPropose(t, l.barn(), cmd("put", "a=2"))
-			_, err := l.barn().Restore(t.Context(), bytes.NewReader(saved), cmd("put", "by=operator"), func(*Tx, View) error {
-				l.disk.FailSync(fileLog, 1)
-				return nil
-			})
-			if !errors.Is(err, ErrUnknownOutcome) {
-				t.Errorf("restore: got %v, want ErrUnknownOutcome", err)
-			}
-			l.crash(rand.New(rand.NewPCG(1, 2)))
-			mustPropose(t, c.leader(l).barn(), cmd("put", "b=3"))
-			l.start()
-			requireConverged(t, c)
-		})
-	}
-}
-
-// Like TestInterruptedRestore, but the old log is still intact: the power fails while or just after the backup is
-// written to the tables.
+// A disk has the marker of a restore that no other replica has seen. The power failed while or just after the backup
+// was written to the tables.
 func TestInterruptedRestoreWithIntactLog(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	for _, written := range []bool{false, true} {

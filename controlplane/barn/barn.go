@@ -33,9 +33,6 @@ type Config struct {
 	Recovery *Recovery
 	// HadState is set if the replica has stored entries before, so that an empty Dir means that they were lost. Optional.
 	HadState bool
-	// OnTrial reports whether the node may roll back to its previous release. No rebuild begins meanwhile, because release
-	// 0.4 would vote with an empty log. Optional.
-	OnTrial func() bool
 	// TimeScale multiplies every timeout. Optional; the default is 1.
 	TimeScale retry.Scale
 	// Logger is optional.
@@ -103,9 +100,8 @@ type Barn struct {
 	comparing  chan struct{} // full during a comparison
 	ordering   iolock.Mutex  // held by Rebuild
 
-	proposals    proposalQueue
-	restoreMu    iolock.Mutex // proposals hold the read lock, so the state cannot change during a restore
-	restoreStuck bool         // the replica failed before it had installed a backup; guarded by restoreMu
+	proposals proposalQueue
+	restoreMu iolock.Mutex // proposals hold the read lock, so the state cannot change during a restore
 
 	diskTimeout    time.Duration // see Config.DiskTimeout
 	reserve        uint64
@@ -262,7 +258,7 @@ func (b *Barn) Close() error {
 	b.closeOnce.Do(func() {
 		b.log.Debug("closing barn")
 		close(b.done)
-		err := b.stopRaft() // shut down Raft first, so that no more entries are applied
+		err := b.raft.Shutdown().Error() // shut down Raft first, so that no more entries are applied
 		b.stop()
 		b.wg.Wait()
 		if b.health.ok() && err == nil {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -31,7 +30,7 @@ type Comparison struct {
 }
 
 // Compare compares the replicas. It returns the previous result if that is very recent, if the state has not changed, or
-// if there is no new one before ctx ends. It finds nothing on a follower, or before feature.Checksums.
+// if there is no new one before ctx ends. It finds nothing on a follower.
 func (b *Barn) Compare(ctx context.Context) Comparison {
 	return b.compare(ctx, b.hash.Load().Index != b.fsm.published.Load().index)
 }
@@ -49,7 +48,7 @@ func (b *Barn) VerifyState(ctx context.Context) error {
 }
 
 func (b *Barn) compare(ctx context.Context, wanted bool) Comparison {
-	if !b.IsLeader() || len(b.Members()) < 2 || !feature.Checksums.In(b.fsm.version()) {
+	if !b.IsLeader() || len(b.Members()) < 2 {
 		return Comparison{}
 	}
 	if err := b.refreshHashes(ctx, wanted); err != nil {

@@ -27,7 +27,7 @@ type Disk struct {
 	BeforeSync func(file string) error
 	// Free returns the free and total bytes of the file system that contains dir. If nil, statfs(2) is used.
 	Free func(dir string) (free, total uint64, err error)
-	// PlainLog omits the checksums of log entries, as release 0.4 does. It is the baseline for measuring their cost.
+	// PlainLog omits the checksums of log entries. It is the baseline for measuring their cost.
 	PlainLog bool
 }
 

@@ -239,3 +239,12 @@ func (b *Barn) enqueueTimeout(ctx context.Context) time.Duration {
 
 // String formats the member for logs.
 func (m Member) String() string { return fmt.Sprintf("%s (%s)", m.ID, m.Addr) }
+
+func countVoters(c raft.Configuration) (n int) {
+	for _, s := range c.Servers {
+		if s.Suffrage == raft.Voter {
+			n++
+		}
+	}
+	return n
+}

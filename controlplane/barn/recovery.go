@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // Recovery makes a replica the only member of its group, after the others have been lost for good. Its whole log
@@ -43,7 +42,7 @@ func (b *Barn) RehearseRecovery(r *Recovery) error {
 }
 
 func (r *Recovery) commands() ([]Command, error) {
-	raise, err := newRaiseCommand(feature.Recovery.Version())
+	raise, err := newRaiseCommand(MinStateVersion) // No other replica remains that could object.
 	return []Command{{Kind: cmdSkipIndexes, Version: 1}, raise, r.Command}, err
 }
 

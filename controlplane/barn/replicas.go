@@ -27,7 +27,7 @@ func (r report) encode() []byte {
 	return data
 }
 
-// decodeReport assumes a good disk if there is no report, as from release 0.4. Such a replica never hands back.
+// decodeReport assumes a good disk if there is no report.
 func decodeReport(data []byte) report {
 	data, ok := bytes.CutPrefix(data, []byte(reportMagic))
 	if !ok || len(data) < 4*8 {

@@ -159,3 +159,11 @@ func (b *Barn) scrub(ctx context.Context) error {
 }
 
 func (b *Barn) takeSnapshot(ctx context.Context) error { return await(ctx, b.raft.Snapshot()) }
+
+// EnsureSnapshot returns when a snapshot on disk has everything that this replica has applied.
+func (b *Barn) EnsureSnapshot(ctx context.Context) error {
+	if err := b.takeSnapshot(ctx); !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		return err
+	}
+	return nil
+}

@@ -14,9 +14,6 @@ func (b *Barn) openOrRebuildStorage(c *Config) error {
 	if errs.KindOf(damage) != errs.Corrupt || !b.health.ok() {
 		return damage
 	}
-	if c.OnTrial != nil && c.OnTrial() && b.rebuild.Load() == nil {
-		return errs.E(errs.Corrupt, "", "%w", damage).WithHint("remove this control node, wipe its disk and let it rejoin")
-	}
 	r := rebuildOfLog(damage)
 	if b.tables == nil {
 		r = rebuildOfAll(damage)

@@ -22,6 +22,10 @@ import (
 // Package feature lists what each version adds.
 const StateVersion = 6
 
+// MinStateVersion is the oldest state version at which this release serves requests. Older state still opens and its
+// log is replayed, but the caller must raise the version before it proposes anything else.
+const MinStateVersion = feature.OldestStateVersion
+
 const (
 	cmdVersion = "barn.version"
 	versionKey = internalPrefix + "version"

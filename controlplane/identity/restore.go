@@ -7,7 +7,6 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // permissionPrefixes lists the tables that hold identities and permissions. A restore into a running cluster leaves
@@ -182,8 +181,6 @@ func BootstrapFrom(backup *barn.Tx, currentState barn.Reader, m barn.Meta, exclu
 		backupCluster.Generation = max(backupCluster.Generation, currentCluster.Generation)
 		backupCluster.Generation = backupCluster.NextGeneration(m.Time)
 	}
-	if backup.Has(feature.Recovery) {
-		backupCluster.distrustControlNodes(nodes, bootstrapNode, m)
-	}
+	backupCluster.distrustControlNodes(nodes, bootstrapNode, m)
 	return barn.Put(backup, clusterKey, backupCluster)
 }

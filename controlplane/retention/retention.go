@@ -73,7 +73,7 @@ type Reader interface {
 }
 
 // Register adds the package's command to a registry.
-func Register(reg *barn.Registry) { reg.Handle(CmdSet, 1, set, barn.Since(2)) }
+func Register(reg *barn.Registry) { reg.Handle(CmdSet, 1, set) }
 
 // Read returns the settings, with defaults filled in.
 func Read(r Reader) (Settings, error) {

@@ -13,7 +13,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -42,45 +41,31 @@ func toTime(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t)
 }
 
-// fromStatus converts an agent's slice status to a SliceReport. It omits the fields that are newer than the given
-// state version, because older replicas would drop them.
-func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
+// fromStatus converts an agent's slice status to a SliceReport.
+func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
 	r := lifecycle.SliceReport{
 		Run: s.Run, Slice: s.Slice, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
-		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent && feature.StoredLogs.In(version),
+		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent,
 	}
 	if e := s.Exit; e != nil {
 		r.Exit = &model.Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
-		if late := time.Duration(s.EndedAgoMs) * time.Millisecond; late > lateReport && feature.OutagePolicies.In(version) {
+		if late := time.Duration(s.EndedAgoMs) * time.Millisecond; late > lateReport {
 			r.Late = late
 		}
-		if feature.ExitUsage.In(version) {
-			r.Exit.Usage = model.UsageOf(e.Usage)
+		r.Exit.Usage = model.UsageOf(e.Usage)
+		if x := e.Resize; x != nil {
+			r.Resize = &slicechan.Resize{InputBytes: x.InputBytes, Unsplittable: x.Unsplittable, CostlyStep: x.CostlyStep}
 		}
-		if !feature.GPUAccounting.In(version) {
-			r.Exit.Usage.GPUs = model.GPUUsage{}
-		}
-		if x := e.Resize; x != nil && feature.Scaling.In(version) {
-			r.Resize = &slicechan.Resize{InputBytes: x.InputBytes, Unsplittable: x.Unsplittable}
-			if feature.Pools.In(version) {
-				r.Resize.CostlyStep = x.CostlyStep
-			}
-		}
-		if s.Tasks != nil && feature.Scaling.In(version) {
+		if s.Tasks != nil {
 			r.Tasks = &apiv1.TaskReport{Stages: s.Tasks.Stages, Slices: s.Tasks.Slices}
 		}
 	}
 	for b, c := range s.Counts {
-		if c.Snapshot != "" && !feature.TableSnapshots.In(version) {
-			continue
-		}
 		if r.Counts == nil {
 			r.Counts = map[string]model.Count{}
 		}
 		n := model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures, Snapshot: c.Snapshot}
-		if feature.BlockUsage.In(version) {
-			n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
-		}
+		n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
 		r.Counts[b] = n
 	}
 	for _, p := range s.Parts {
@@ -136,7 +121,7 @@ func toRun(d *model.Cache, r barn.Reader, spec *model.Spec, st *model.State, rev
 		for _, p := range ro.Parts {
 			ro.Rows += p.Rows
 			ro.Bytes += cmp.Or(p.StagedBytes, p.Bytes)
-			if ro.External { // A client of release 0.4 would download the manifest, and take it for the rows.
+			if ro.External { // The part is a manifest, which a client must not take for the rows.
 				p.Digest = ""
 			}
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 )
@@ -112,7 +111,7 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 	} else if a.ScratchInStore, err = artifacts.KeepsScratch(v); err != nil {
 		return nil, err
 	}
-	a.HoldsParts = a.Scaling != nil && v.Has(feature.HeldParts)
+	a.HoldsParts = a.Scaling != nil
 	if sl.UsesIdle {
 		if a.IdleMilliCpu, err = s.t.idle.limit(v, s.t.m.cfg.Directory, p.Herd); err != nil {
 			return nil, err

@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // duplicateReportedFor is how long a second machine is reported after its last try to open a session.
@@ -53,8 +52,8 @@ func (s *session) isDuplicate(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	alive, err := current.awaitHeartbeat(ctx)
-	if alive && v.Has(feature.DuplicateNodes) { // The copy could otherwise be the first to reach the next leader.
-		err = s.propose(ctx, 1, lifecycle.CmdNodeDuplicate, lifecycle.DuplicateNode{Node: s.node, Boot: s.boot})
+	if alive { // The copy could otherwise be the first to reach the next leader.
+		err = s.propose(ctx, lifecycle.CmdNodeDuplicate, lifecycle.DuplicateNode{Node: s.node, Boot: s.boot})
 	}
 	return alive, err
 }

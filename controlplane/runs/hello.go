@@ -2,21 +2,31 @@ package runs
 
 import (
 	"context"
+	"slices"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/arch"
 )
 
-// announcedLabels returns a label for each feature that an agent announces, and for its architecture. Features up to
-// release 0.4 have their own fields in the Hello.
+// checkRelease refuses a node that is older than the previous release. Nothing else in the session considers such nodes.
+func checkRelease(h *apiv1.Hello) error {
+	if slices.Contains(h.Features, feature.NodePlanVersion5) && slices.Contains(h.Features, feature.NodeOutages) {
+		return nil
+	}
+	return errs.E(errs.Conflict, "", "node %s runs a release older than %s, which this cluster does not support", h.Node, feature.OldestPeer).
+		WithHint("boot the node with the cluster's image, or install the cluster's binaries and restart all its runink units; see docs/operate/upgrade.md")
+}
+
+// announcedLabels returns a label for each feature that an agent announces, and for its architecture.
 func announcedLabels(h *apiv1.Hello) map[string]string {
 	has := map[string]bool{
 		feature.NodeJobs: h.Jobs, feature.NodeSystems: h.Systems, feature.NodeHooks: h.Systems && h.Hooks,
-		feature.NodePipelineGPUs: h.PipelineGpus && len(h.Gpus) > 0, feature.NodeStreams: h.Streams,
-		feature.NodeRoutableJobs: h.RoutableJobs, feature.NodeLinks: h.Links,
+		feature.NodePipelineGPUs: len(h.Gpus) > 0, feature.NodeStreams: true,
+		feature.NodeRoutableJobs: h.RoutableJobs, feature.NodeLinks: true,
 		feature.NodeWorkers: h.Workers && !(&model.NodeState{NotEnforced: h.NotEnforced}).Unlinked(),
 		model.LabelARM64:    h.Program.GetSystem() == "linux/"+arch.ARM64,
 	}

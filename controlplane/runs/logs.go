@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -179,20 +178,13 @@ func (m *Manager) NodeReport(ctx context.Context, node, name string, limit int) 
 	if err != nil {
 		return nil, err
 	}
-	// An agent of an earlier release treats this as a log request, so the request needs a slice key. That agent
-	// rejects the unknown stream and quotes its name in the error, which shows that the agent does not support
-	// reports.
-	const unknownStream = "report-of-a-later-release"
-	_, err = t.relay(ctx, node, "this report", &apiv1.LogRequest{Key: &apiv1.SliceKey{}, Stream: unknownStream, Report: name}, func(c *apiv1.LogChunk) error {
+	_, err = t.relay(ctx, node, "this report", &apiv1.LogRequest{Key: &apiv1.SliceKey{}, Report: name}, func(c *apiv1.LogChunk) error {
 		data = append(data, c.Data...)
 		if len(data) > limit {
 			return errs.E(errs.Exhausted, op, "the report exceeds %d bytes", limit)
 		}
 		return nil
 	})
-	if err != nil && strings.Contains(err.Error(), unknownStream) {
-		return nil, errs.E(errs.Unimplemented, op, "the node's release does not support reports").WithHint("upgrade the node")
-	}
 	return data, err
 }
 

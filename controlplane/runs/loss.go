@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/fence"
 )
 
@@ -123,12 +122,7 @@ func (t *term) readNode(ctx context.Context, node string) (barn.View, model.Node
 
 // DeclareDown drains a lost node, and gives up its jobs without waiting for their outage timeouts.
 func (m *Manager) DeclareDown(ctx context.Context, principal, requestID, node, reason string) (*apiv1.Node, error) {
-	v, err := m.localView(ctx)
-	if err != nil {
-		return nil, err
-	}
-	// Without outage policies, a lost node has no jobs.
-	drain := lifecycle.DrainRequest{Node: node, Drain: true, Reason: reason, Down: v.Has(feature.OutagePolicies)}
+	drain := lifecycle.DrainRequest{Node: node, Drain: true, Reason: reason, Down: true}
 	if err := m.propose(ctx, principal, lifecycle.CmdNodeDrain, requestID, false, drain, nil); err != nil {
 		return nil, err
 	}

@@ -143,22 +143,12 @@ func (m *Manager) currentTerm(op string) (*term, error) {
 // disk is nearly full. Set essential if rejecting the command would do more harm than using disk space for it. Every
 // command that ends attempts is essential.
 func (m *Manager) propose(ctx context.Context, principal, kind, requestID string, essential bool, payload, out any) error {
-	return m.proposeVersion(ctx, 1, principal, kind, requestID, essential, payload, out)
-}
-
-// proposeAsLeader proposes a command on behalf of the leader's own loops.
-func (m *Manager) proposeAsLeader(ctx context.Context, kind string, essential bool, payload, out any) error {
-	return m.propose(ctx, lifecycle.Principal, kind, "", essential, payload, out)
-}
-
-// proposeVersion is like propose but takes the command's version.
-func (m *Manager) proposeVersion(ctx context.Context, version uint16, principal, kind, requestID string, essential bool, payload, out any) error {
 	data, err := json.Marshal(payload)
 	if err != nil {
 		return errs.E(errs.Internal, "encode "+kind, "%w", err)
 	}
 	res, err := m.cfg.Barn.Propose(ctx, barn.Command{
-		Kind: kind, Version: version, Payload: data, Principal: principal, RequestID: requestID,
+		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID,
 		Time: time.Now(), Essential: essential,
 	})
 	if err != nil || out == nil {
@@ -168,6 +158,11 @@ func (m *Manager) proposeVersion(ctx context.Context, version uint16, principal,
 		return errs.E(errs.Internal, "decode result of "+kind, "%w", err)
 	}
 	return nil
+}
+
+// proposeAsLeader proposes a command on behalf of the leader's own loops.
+func (m *Manager) proposeAsLeader(ctx context.Context, kind string, essential bool, payload, out any) error {
+	return m.propose(ctx, lifecycle.Principal, kind, "", essential, payload, out)
 }
 
 // localView returns this replica's state without a leadership check. On the leader it includes every acknowledged

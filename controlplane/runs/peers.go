@@ -18,8 +18,8 @@ import (
 // large cluster, a node receives a partial list: the nodes that its slices communicate with, and the submit hosts. An
 // idle node receives nothing. The agent looks up any other node with FindPeer.
 //
-// Three kinds of node receive the complete list: submit hosts, which intercept connections to all node addresses;
-// older agents; and the nodes of a small cluster, whose tunnels are then ready before a slice needs them.
+// Two kinds of node receive the complete list: submit hosts, which intercept connections to all node addresses,
+// and the nodes of a small cluster, whose tunnels are then ready before a slice needs them.
 
 // announceDelayPerPeer spreads announcements over time. While a whole rack is booting, the lists change constantly,
 // and sending every version could delay heartbeats. A node that is assigned work gets its list immediately.
@@ -38,11 +38,10 @@ type peerLists struct {
 type sentPeers struct {
 	complete bool
 	prefixes map[netip.Prefix]bool // the nodes that a partial list needs
-	due      bool                  // the session has not received its first list yet
 }
 
 func (p sentPeers) outdatedBy(c peerChanges) bool {
-	if p.due || c.shared || p.complete && len(c.prefixes) > 0 {
+	if c.shared || p.complete && len(c.prefixes) > 0 {
 		return true
 	}
 	for prefix := range p.prefixes {
@@ -61,7 +60,7 @@ func (l *peerLists) addTo(ctx context.Context, s *session, d *apiv1.DesiredState
 	if err := l.index.catchUp(ctx, s.t.m); err != nil {
 		return err
 	}
-	d.PartialPeers = s.partialPeers && !d.SubmitHost && len(l.index.byName) >= nodecfg.LargeCluster
+	d.PartialPeers = !d.SubmitHost && len(l.index.byName) >= nodecfg.LargeCluster
 	switch {
 	case !d.PartialPeers:
 		d.Peers = slices.Clone(l.index.all())
@@ -106,14 +105,6 @@ func (l *peerLists) track(s *session, p sentPeers) {
 		l.sent = map[*session]sentPeers{}
 	}
 	l.sent[s] = p
-}
-
-// sendLater leaves a session's first desired state to announcePeers.
-func (l *peerLists) sendLater(s *session) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.track(s, sentPeers{complete: true, due: true})
-	signal(l.changed)
 }
 
 func (l *peerLists) forget(s *session) {

@@ -42,13 +42,12 @@ func TestPartialPeerLists(t *testing.T) {
 		want    []string // nil for the complete list
 	}{
 		"idle":   {&apiv1.DesiredState{}, []string{}},
-		"old":    {&apiv1.DesiredState{}, nil},
 		"submit": {&apiv1.DesiredState{SubmitHost: true}, nil},
 		"job":    {running(&apiv1.SliceAssignment{JobPeers: []string{"fd99:0:0:1::5"}}), []string{"w0", "w1"}},
 		"edge":   {running(&apiv1.SliceAssignment{Edges: []*apiv1.EdgeEnd{{PeerAddress: "fd99:0:0:2::5"}}}), []string{"w0", "w2"}},
 		"tasks":  {running(&apiv1.SliceAssignment{Scaling: &apiv1.SliceScaling{Peers: netip.MustParseAddr("fd99:0:0:3::5").AsSlice()}}), []string{"w0", "w3"}},
 	} {
-		if err := lists.addTo(t.Context(), &session{t: tm, node: name, partialPeers: name != "old"}, c.desired); err != nil {
+		if err := lists.addTo(t.Context(), &session{t: tm, node: name}, c.desired); err != nil {
 			t.Fatal(err)
 		}
 		var got []string
@@ -65,10 +64,10 @@ func TestPartialPeerLists(t *testing.T) {
 		address, want string
 	}{
 		{"no change", 1, "192.0.2.1", "[]"},
-		{"a join", 200, "192.0.2.200", "[old submit]"},
-		{"a job's node moves", 1, "192.0.2.201", "[job old submit]"},
-		{"a submit host moves", 0, "192.0.2.202", "[edge job old submit tasks]"},
-		{"a new network", 201, "198.51.100.1", "[edge job old submit tasks]"},
+		{"a join", 200, "192.0.2.200", "[submit]"},
+		{"a job's node moves", 1, "192.0.2.201", "[job submit]"},
+		{"a submit host moves", 0, "192.0.2.202", "[edge job submit tasks]"},
+		{"a new network", 201, "198.51.100.1", "[edge job submit tasks]"},
 	} {
 		put(c.node, c.address)
 		if got := fmt.Sprint(outdated()); got != c.want {

@@ -10,7 +10,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -31,7 +30,7 @@ func lastRun(v barn.View, herd, name string) (stream model.Stream, last *model.S
 // from scratch instead of resuming. addReplaced rejects a rollback to a stream that has been replaced.
 func addReplaced(v barn.View, s *model.Spec, releaseOnly bool) error {
 	stream, lastSpec, err := lastRun(v, s.Herd, s.Name)
-	if err != nil || s.Stream == nil || stream.ID == "" || !v.Has(feature.StreamRelease) {
+	if err != nil || s.Stream == nil || stream.ID == "" {
 		return err
 	}
 	var alreadyReplaced []string
@@ -105,15 +104,15 @@ func (m *Manager) Release(ctx context.Context, v barn.View, principal string, re
 	p, err := m.plan(ctx, "release stream", last.BundleDigest)
 	switch {
 	case err != nil:
-	case checkpoint.HasReleasableSources(p) && v.Has(feature.StreamRelease):
+	case checkpoint.HasReleasableSources(p):
 		var run *apiv1.Run
 		if run, err = m.submit(ctx, principal, &apiv1.SubmitRunRequest{
 			RequestId: req.RequestId, Herd: last.Herd, BundleDigest: last.BundleDigest, Params: last.Params, Inputs: inputsOf(last), Terms: termsOfSuccessor(last), Reread: true,
 		}, submitOptions{releaseOnly: true}); err == nil {
 			return &apiv1.ReleaseStreamResponse{Run: run.Id}, nil
 		}
-	case checkpoint.HasReleasableSources(p) || slices.ContainsFunc(p.Blocks, hasUndeclaredSlot):
-		return &apiv1.ReleaseStreamResponse{Warning: "the pipeline's bundle or the cluster's state version is too old to drop replication slots"}, nil
+	case slices.ContainsFunc(p.Blocks, hasUndeclaredSlot):
+		return &apiv1.ReleaseStreamResponse{Warning: "the pipeline's bundle is too old to drop replication slots"}, nil
 	default:
 		return &apiv1.ReleaseStreamResponse{}, nil
 	}

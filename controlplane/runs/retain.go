@@ -8,7 +8,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
-	"github.com/runink/runink/internal/feature"
 )
 
 // How often retention runs, and how many runs one Raft entry deletes.
@@ -35,7 +34,7 @@ func (m *Manager) EnforceRetention(ctx context.Context, lineage func(r barn.Read
 
 func (m *Manager) retainOnce(ctx context.Context, now time.Time, runCutoff, lineageCutoff *retention.Cutoff, lineage func(barn.Reader, time.Time, int) ([]string, error)) error {
 	v, err := m.localView(ctx)
-	if err != nil || !v.Has(feature.RunDeletion) { // the previous release does not support deletion
+	if err != nil {
 		return err
 	}
 	settings, err := retention.Read(v)

@@ -28,9 +28,6 @@ func addCancelledRun(m *runstest.Machine, t *testing.T, id string) {
 // Deleting a run leaves nothing in any table. An unfinished run cannot be deleted.
 func TestDeletedRunLeavesNothing(t *testing.T) {
 	m := runstest.New(t)
-	if err := m.Do(lifecycle.CmdDelete, lifecycle.Deletion{Runs: []string{"x"}}, nil); !errors.Is(err, errs.Conflict) {
-		t.Errorf("deletion at state version 1: got %v, want Conflict", err)
-	}
 	if err := m.Barn.RaiseStateVersion(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}

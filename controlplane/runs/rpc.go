@@ -18,7 +18,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/checkpoint"
-	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
@@ -114,7 +113,7 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 		return nil, err
 	}
 	warnings = slices.Concat(markWarnings, stateWarnings, tableWarnings, warnings, m.abandonedSources(ctx, v, spec))
-	if spec.Reread && !opts.releaseOnly && v.Has(feature.ReplacedSinks) {
+	if spec.Reread && !opts.releaseOnly {
 		for _, r := range p.built.Replacements() {
 			warnings = append(warnings, r.Warning())
 		}
@@ -148,11 +147,7 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 		return nil, err
 	}
 	var res json.RawMessage
-	version := uint16(1)
-	if spec.UsesExternalSystems() || spec.Trace != nil || spec.Quality || slices.ContainsFunc(spec.Sinks, isAnnotations) {
-		version = 2
-	}
-	if err := m.proposeVersion(ctx, version, principal, lifecycle.CmdSubmit, req.RequestId, false, lifecycle.Submission{Spec: *spec}, &res); err != nil {
+	if err := m.propose(ctx, principal, lifecycle.CmdSubmit, req.RequestId, false, lifecycle.Submission{Spec: *spec}, &res); err != nil {
 		return nil, err
 	}
 	if err := fault.Hit("runs.submit.committed", req.Herd); err != nil {
@@ -173,21 +168,12 @@ func (m *Manager) submittedRun(v barn.View, result []byte) (*apiv1.Run, error) {
 	return m.get(v, res.Run)
 }
 
-func isAnnotations(s model.Sink) bool { return s.URI == annotation.OutputURI }
-
 // specOf builds a run's spec from a request and the plan of the request's bundle.
 func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequest, p *plan.Plan, opts submitOptions) (*model.Spec, error) {
-	if p.Stream != nil && !v.Has(feature.Streams) {
-		return nil, errs.E(errs.Unimplemented, "submit run", "streaming pipelines require state version 3").WithField("bundle_digest").
-			WithHint("upgrade all control nodes")
-	}
-	if p.Stream != nil && len(req.Terms.GetDependencies()) > 0 && !v.Has(feature.StreamDependencies) {
-		return nil, feature.StreamDependencies.Missing("a streaming pipeline with dependencies").WithField("terms.dependencies")
-	}
 	p = p.Scaled(opts.copies)
 	s, err := admission.NewSpec(req, p)
 	if err == nil {
-		err = cmp.Or(admission.RequirePlanVersion(s, p, v.StateVersion()), admission.CheckLinks(s, v.StateVersion()))
+		err = admission.RequirePlanVersion(s, p, v.StateVersion())
 	}
 	if err == nil {
 		err = admission.PinSystems(m.cfg.Directory, v, s, p, m.cfg.OneNode)
@@ -201,31 +187,19 @@ func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequ
 	if check := m.cfg.Directory.Providers; err == nil && check != nil {
 		err = check(v, s, p)
 	}
-	if err == nil && v.Has(feature.MaskKeys) { // A replica of release 0.1 would drop the field.
-		s.MaskKey = p.Version >= 2 && slices.ContainsFunc(slices.Collect(maps.Values(p.Schemas)), plan.Schema.HasTokens)
-	}
-	var qos *apiv1.QOS
-	if err == nil && v.Has(feature.QueuedPipelines) { // Replicas of earlier releases would drop the fields.
-		admission.AllowIdle(s, p)
-		qos, err = admission.SetTerms(m.cfg.Directory, v, s, principal, req.Terms)
-		err = cmp.Or(err, admission.ChooseArch(s, p))
-	} else if err == nil {
-		err = admission.RejectTerms(s, req.Terms)
-	}
-	if err == nil && v.Has(feature.Scaling) {
-		admission.AllowScaling(s, p, req.TaskBytes)
-	} else if err == nil && req.TaskBytes > 0 {
-		err = errs.E(errs.Unimplemented, "submit run", "a task size requires state version %d", feature.Scaling.Version()).
-			WithField("task_bytes").WithHint("ask an operator to upgrade all control nodes")
-	}
-	if err == nil && v.Has(feature.Pools) {
-		admission.AddPools(s, p)
-	}
-	if err == nil && m.cfg.OneNode {
-		admission.WaiveSpread(s)
-	}
 	if err != nil {
 		return nil, err
+	}
+	s.MaskKey = p.Version >= 2 && slices.ContainsFunc(slices.Collect(maps.Values(p.Schemas)), plan.Schema.HasTokens)
+	admission.AllowIdle(s, p)
+	qos, err := admission.SetTerms(m.cfg.Directory, v, s, principal, req.Terms)
+	if err := cmp.Or(err, admission.ChooseArch(s, p)); err != nil {
+		return nil, err
+	}
+	admission.AllowScaling(s, p, req.TaskBytes)
+	admission.AddPools(s, p)
+	if m.cfg.OneNode {
+		admission.WaiveSpread(s)
 	}
 	t, err := m.currentTerm("submit run")
 	if err != nil {

@@ -14,10 +14,8 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
-	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // AgentStream is the server side of AgentService.Session.
@@ -41,7 +39,7 @@ type session struct {
 	node string
 	key  string // fingerprint of the key that opened the session
 	boot string
-	// program describes the agent's binary, from its Hello. It is nil on an appliance and for older agents.
+	// program describes the agent's binary, from its Hello. It is nil on an appliance.
 	program *apiv1.Program
 	end     context.CancelCauseFunc
 	done    chan struct{} // closed when Session returns
@@ -49,8 +47,7 @@ type session struct {
 	opened  time.Time
 	heardAt atomic.Pointer[time.Time] // when the Hello or the latest heartbeat arrived
 
-	partialPeers bool // from the Hello
-	longLease    bool
+	longLease bool
 	// lastHealth has the health that is in Barn or on its way there, or is nil. After open, only acknowledge uses it.
 	lastHealth *apiv1.Heartbeat
 
@@ -107,6 +104,9 @@ func (m *Manager) Session(stream AgentStream, node, key string) error {
 	case hello.BootId == "":
 		return errs.E(errs.Invalid, op, "the Hello message has no boot ID").WithField("boot_id")
 	}
+	if err := checkRelease(hello); err != nil {
+		return errs.Wrap(op, err)
+	}
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
 	defer context.AfterFunc(t.ctx, func() {
@@ -116,7 +116,7 @@ func (m *Manager) Session(stream AgentStream, node, key string) error {
 		t: t, node: node, key: key, boot: hello.BootId, program: hello.Program, end: end, done: make(chan struct{}),
 		beats: make(chan heartbeat, 1), health: make(chan *apiv1.Heartbeat, 1), outboxReady: make(chan struct{}, 1), reportReady: make(chan struct{}, 1),
 		pending: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, agentKnows: map[lifecycle.AttemptKey]bool{}, ackedSet: map[lifecycle.AttemptKey]bool{},
-		progress: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, partialPeers: hello.PartialPeers, opened: time.Now(),
+		progress: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, opened: time.Now(),
 	}
 	s.heardAt.Store(new(time.Now()))
 	defer close(s.done)
@@ -186,17 +186,11 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) (err error) {
 		p.KnownAttempts = append(p.KnownAttempts, k)
 		s.agentKnows[k] = true
 	}
-	version := uint16(1)
 	p.Capacity.Named = ""
-	if len(hello.Gpus) > 0 && v.Has(feature.NodeGPUs) {
-		version, p.GPUs = 2, hello.Gpus
-	}
-	if v.Has(feature.SlurmSites) {
-		p.GPUModels = hello.GpuModels
-	}
+	p.GPUs, p.GPUModels = hello.Gpus, hello.GpuModels
 	if s.longLease = s.t.grantsLongLeases(v); s.longLease {
 		s.t.leases.lengthen()
-		version, p.LongLease = feature.LongLeases.Version(), true
+		p.LongLease = true
 	}
 	// After an election or an overload all nodes reconnect, and nearly all are unchanged. They need no entries, unless
 	// an earlier session could have a proposal in flight that v does not show.
@@ -205,23 +199,19 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) (err error) {
 		return err
 	} else if unchanged && reconnecting && s.t.elected && !uncertain {
 		s.lastHealth = &apiv1.Heartbeat{Healthy: true}
-	} else if err := s.propose(ctx, version, lifecycle.CmdNodeSession, p); err != nil {
+	} else if err := s.propose(ctx, lifecycle.CmdNodeSession, p); err != nil {
 		return err
 	}
 	s.t.massLoss.forget(s.node)
 	s.t.m.log.Info("session opened", "node", s.node, "boot", s.boot, "slices", len(hello.Slices))
 	s.addReport(&apiv1.StatusReport{Slices: hello.Slices})
-	if s.partialPeers || model.HasPlacedSlices(v, s.node) || len(hello.Slices) > 0 || !s.t.isLargeCluster() {
-		s.queueDesired()
-	} else { // After an election all nodes reconnect at once. Grant their leases first, and send complete lists to idle nodes later.
-		s.t.peers.sendLater(s)
-	}
+	s.queueDesired()
 	return nil
 }
 
 // propose submits a command on behalf of the node.
-func (s *session) propose(ctx context.Context, version uint16, kind string, payload any) error {
-	err := s.t.m.proposeVersion(ctx, version, "node:"+s.node, kind, "", true, payload, nil)
+func (s *session) propose(ctx context.Context, kind string, payload any) error {
+	err := s.t.m.propose(ctx, "node:"+s.node, kind, "", true, payload, nil)
 	if err != nil {
 		s.t.uncertain.Store(s.node, true)
 	}
@@ -337,7 +327,7 @@ func (s *session) recordHealth(ctx context.Context) error {
 		select {
 		case b := <-s.health:
 			condition := lifecycle.NodeCondition{Node: s.node, Boot: s.boot, Healthy: b.Healthy, Reason: b.UnhealthyReason}
-			if err := s.propose(ctx, 1, lifecycle.CmdNodeHealth, condition); err != nil {
+			if err := s.propose(ctx, lifecycle.CmdNodeHealth, condition); err != nil {
 				return err
 			}
 		case <-ctx.Done():

@@ -56,7 +56,7 @@ func (e *fakeSessionStream) Context() context.Context { return e.ctx }
 func (e *fakeSessionStream) Recv() (msg *apiv1.AgentMessage, err error) {
 	err = io.EOF
 	e.once.Do(func() {
-		msg, err = &apiv1.AgentMessage{Message: &apiv1.AgentMessage_Hello{Hello: &apiv1.Hello{Node: "a", BootId: "b1"}}}, nil
+		msg, err = &apiv1.AgentMessage{Message: &apiv1.AgentMessage_Hello{Hello: &apiv1.Hello{Node: "a", BootId: "b1", Features: []string{feature.NodeOutages, feature.NodePlanVersion5}}}}, nil
 	})
 	if err != nil {
 		<-e.ctx.Done()
@@ -136,7 +136,7 @@ func TestReconnectingNodeNeedsNeitherATurnNorAnEntry(t *testing.T) {
 		return v.Index()
 	}
 	reportHealthy := func(boot string) error {
-		return tm.session("a").propose(t.Context(), 1, lifecycle.CmdNodeHealth, lifecycle.NodeCondition{Node: "a", Boot: boot, Healthy: true})
+		return tm.session("a").propose(t.Context(), lifecycle.CmdNodeHealth, lifecycle.NodeCondition{Node: "a", Boot: boot, Healthy: true})
 	}
 	connect()
 	if err := reportHealthy("b1"); err != nil {
@@ -158,7 +158,7 @@ func TestReconnectingNodeNeedsNeitherATurnNorAnEntry(t *testing.T) {
 
 func TestEveryLeaderWaitsForALongLease(t *testing.T) {
 	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
-	if err := mgr.cfg.Barn.RaiseStateVersion(t.Context(), feature.LongLeases.Version()); err != nil {
+	if err := mgr.cfg.Barn.RaiseStateVersion(t.Context(), barn.StateVersion); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // only bounds a failing test
@@ -251,7 +251,7 @@ func TestStalledAgentOverGRPC(t *testing.T) {
 		t.Cleanup(cancel)
 		s, err := apiv1.NewAgentServiceClient(cc).Session(ctx)
 		if err == nil {
-			err = s.Send(&apiv1.AgentMessage{Message: &apiv1.AgentMessage_Hello{Hello: &apiv1.Hello{Node: "a", BootId: "b1"}}})
+			err = s.Send(&apiv1.AgentMessage{Message: &apiv1.AgentMessage_Hello{Hello: &apiv1.Hello{Node: "a", BootId: "b1", Features: []string{feature.NodeOutages, feature.NodePlanVersion5}}}})
 		}
 		if err != nil {
 			t.Fatal(err)

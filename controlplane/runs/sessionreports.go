@@ -108,7 +108,6 @@ func (s *session) record(ctx context.Context, all map[lifecycle.AttemptKey]*apiv
 	if err != nil {
 		return err
 	}
-	version := min(v.StateVersion(), 2)
 	reports := make([]lifecycle.SliceReport, 0, len(all))
 	for _, st := range all {
 		if kept, err := s.keepProgress(v, st); err != nil {
@@ -116,7 +115,7 @@ func (s *session) record(ctx context.Context, all map[lifecycle.AttemptKey]*apiv
 		} else if kept {
 			continue
 		}
-		r := fromStatus(st, v.StateVersion())
+		r := fromStatus(st)
 		if spec, ok, err := s.t.m.tables.Specs.Get(v, model.SpecPrefix+st.Run); err != nil {
 			return err
 		} else if ok && spec.Trace != nil {
@@ -132,7 +131,7 @@ func (s *session) record(ctx context.Context, all map[lifecycle.AttemptKey]*apiv
 		}
 		batch := reports[:n]
 		reports = reports[n:]
-		if err := s.propose(ctx, version, lifecycle.CmdStatus, lifecycle.StatusReport{Node: s.node, Boot: s.boot, Slices: batch}); err != nil {
+		if err := s.propose(ctx, lifecycle.CmdStatus, lifecycle.StatusReport{Node: s.node, Boot: s.boot, Slices: batch}); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // WantsLog checks a node's request to store a log. It returns the herd that owns the log and whether the log is
@@ -25,9 +24,6 @@ func (m *Manager) WantsLog(ctx context.Context, node string, req *apiv1.StoreLog
 	v, err := m.cfg.Barn.View(ctx, barn.Linearizable) // not a stale read, because the node never retries after a rejection
 	if err != nil {
 		return "", false, err
-	}
-	if !v.Has(feature.StoredLogs) {
-		return "", false, errs.E(errs.Unavailable, "store log", "a control node runs a release that cannot store logs").WithHint("upgrade every control node")
 	}
 	return lifecycle.LogWanted(v, node, req.Key.Run, req.Key.Slice, req.Key.Epoch)
 }

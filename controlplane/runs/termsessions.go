@@ -8,7 +8,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -67,7 +66,7 @@ func (t *term) isLargeCluster() bool {
 }
 
 func (t *term) grantsLongLeases(v barn.View) bool {
-	return model.HasLongLeases(v) || t.leases.count() >= longLeaseNodes && v.Has(feature.LongLeases)
+	return model.HasLongLeases(v) || t.leases.count() >= longLeaseNodes
 }
 
 // reopenForLongLease returns an error if the cluster has outgrown a session's lease, because only a Welcome sets the

@@ -17,7 +17,7 @@ import (
 // Upgrade tells a node's agent to upgrade its host. Node.Program reports the progress.
 //
 // Errors: Unavailable if the node has no session; Unimplemented if its agent does not support upgrades; Conflict if
-// its binary cannot be replaced or a control node runs an older release.
+// its binary cannot be replaced.
 func (m *Manager) Upgrade(ctx context.Context, principal string, req *apiv1.UpgradeNodeRequest) error {
 	const op = "upgrade node"
 	t, err := m.currentTerm(op)

@@ -28,25 +28,21 @@ func Register(reg *barn.Registry, o Options) {
 	reg.Handle(CmdDelete, 1, remove)
 	reg.Handle(CmdRead, 1, recordRead)
 	reg.Handle(CmdOpenRejected, 1, recordOpen)
-	reg.Handle(CmdReseal, 1, reseal, barn.Since(2))
+	reg.Handle(CmdReseal, 1, reseal)
 }
 
-// registerSealed registers one version of the commands that store a sealed value. The command version is also the
-// state version that they require.
+// registerSealed registers one version of the commands that store a sealed value.
 func registerSealed(reg *barn.Registry, version uint16, herdExists func(*barn.Tx, string) bool, maySeal func(*barn.Tx, seal.Box) error) {
 	reg.Handle(CmdPut, version, func(tx *barn.Tx, m barn.Meta, payload []byte) ([]byte, error) {
 		return put(tx, m, payload, herdExists, maySeal)
-	}, barn.Since(version))
+	})
 	reg.Handle(CmdHerdKey, version, func(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 		return putHerdKey(tx, payload, herdExists, maySeal)
-	}, barn.Since(version))
+	})
 }
 
-// keyCheckVersion is the version of CmdPut and CmdHerdKey that checks which key the value was sealed with.
+// keyCheckVersion is the version of CmdPut and CmdHerdKey that checks which key the value was sealed with. Version 1 remains for stored logs.
 const keyCheckVersion = 2
-
-// supportedPutVersion returns the newest version of CmdPut and CmdHerdKey that the cluster supports.
-func supportedPutVersion(v barn.View) uint16 { return min(v.StateVersion(), keyCheckVersion) }
 
 // HerdInUse returns one reason for each secret that prevents a herd from being deleted.
 func HerdInUse(tx *barn.Tx, herd string) (reasons []string) {

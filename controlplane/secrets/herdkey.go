@@ -51,7 +51,7 @@ func (s *Store) HerdKey(ctx context.Context, principal, herd string) ([]byte, er
 	}
 	// The command needs no request ID to be idempotent, because the first stored key wins.
 	var current herdKey
-	if err := s.propose(ctx, principal, "", CmdHerdKey, supportedPutVersion(v), p, &current); err != nil {
+	if err := s.propose(ctx, principal, "", CmdHerdKey, keyCheckVersion, p, &current); err != nil {
 		return nil, err
 	}
 	return current.Public, nil

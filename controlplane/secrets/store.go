@@ -98,12 +98,8 @@ func (s *Store) Put(ctx context.Context, principal, requestID, herd, path string
 	if p.Box, err = kek.Seal(value, secretContext(herd, path, p.Version)...); err != nil {
 		return Secret{}, err
 	}
-	version := supportedPutVersion(v)
-	if herd == Cluster {
-		version = keyCheckVersion // a replica at state version 1 would reject the value while the others store it
-	}
 	var out putResult
-	if err := s.propose(ctx, principal, requestID, CmdPut, version, p, &out); err != nil {
+	if err := s.propose(ctx, principal, requestID, CmdPut, keyCheckVersion, p, &out); err != nil {
 		return Secret{}, err
 	}
 	return Secret{Herd: herd, Path: path, Version: out.Version, Updated: out.Updated}, nil

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -84,9 +82,6 @@ func (m *Monitor) askPeer(ctx context.Context, node string) (report *v1.HealthRe
 	conn, err := m.h.Peers.Conn(node)
 	if err == nil {
 		report, err = v1.NewHealthServiceClient(conn).CheckReplica(ctx, &v1.CheckHealthRequest{})
-	}
-	if status.Code(err) == codes.Unimplemented && m.h.Peers.Leader().GetNode() == node {
-		return nil, errs.E(errs.Unimplemented, "check health", "the leader %s runs an older release", node).WithHint("use `runink doctor`, or upgrade all control nodes")
 	}
 	if err != nil {
 		m.h.Log.Debug("a control node did not report its health", "node", node, "err", err)

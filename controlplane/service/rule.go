@@ -72,9 +72,6 @@ type Rule struct {
 	Herd  HerdCheck
 	// Submission is set for a unary call that submits work. A health check reports if such calls keep failing.
 	Submission Submission
-	// CheckForward, if set, returns an error if a follower must not forward a request, because a leader that supports
-	// only the given state version would ignore a part of it.
-	CheckForward func(req any, stateVersion uint16) error
 }
 
 // RoleNamed returns the role with the given name, or Anonymous if there is none.

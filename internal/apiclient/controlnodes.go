@@ -13,8 +13,7 @@ import (
 	"github.com/runink/runink/internal/trust/pki"
 )
 
-// ControlNodesHeader is the response header in which the leader lists the API addresses of all control nodes. Release
-// 0.4 neither sends nor reads it.
+// ControlNodesHeader is the response header in which the leader lists the API addresses of all control nodes.
 const ControlNodesHeader = "runink-control-nodes"
 
 // learnedNodes is the client's copy of the list in Config.Store.

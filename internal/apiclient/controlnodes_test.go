@@ -16,7 +16,7 @@ func TestLearnedControlNodesSurviveRestart(t *testing.T) {
 		want                       string
 	}{
 		"state of release 0.4":      {configured: "a", admitted: "a b", want: "a b"},
-		"leader of release 0.4":     {configured: "a", learned: []string{"a b", ""}, want: "a b"},
+		"a response without a list": {configured: "a", learned: []string{"a b", ""}, want: "a b"},
 		"all replaced":              {configured: "a", admitted: "a b", learned: []string{"b c", "c d"}, want: "c d a"},
 		"a load balancer is first":  {configured: "balancer", learned: []string{"a", "b"}, want: "balancer b"},
 		"an address is used again":  {configured: "b", learned: []string{"b", "a", "a b"}, want: "b a"},

@@ -87,9 +87,6 @@ func stateProblem(n *v1.Node) *v1.HealthProblem {
 }
 
 func dutyProblem(node, entry string) *v1.HealthProblem {
-	if entry == LowDisk { // A leader of release 0.4 passes the entry on.
-		return LowDiskOf(node)
-	}
 	duty, _, _ := strings.Cut(entry, ": ")
 	return &v1.HealthProblem{
 		Check: Duties, Severity: Warning, Node: node, Subject: duty, Reason: node + ": " + entry,

@@ -27,7 +27,7 @@ func Scaling(s *v1.RunScaling) string {
 	}
 }
 
-// Attempt returns the number of a region's attempt. Release 0.4 reports only its epoch.
+// Attempt returns the number of a region's attempt. A region without that number shows its epoch.
 func Attempt(r *v1.RunRegion) uint64 { return cmp.Or(r.GetAttempt(), r.GetEpoch()) }
 
 // StageTime formats the duration of a stage, or returns "" if it has not ended.

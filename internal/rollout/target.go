@@ -51,10 +51,8 @@ func WhyNotUpgradable(t *v1.RolloutTarget, n *v1.Node) (reason string, outOfScop
 	case p == nil && n.GetRole() == "control":
 		return "this command cannot replace the node's image: boot it with the new image from the network or removable media, and leave that boot " +
 			"source in place (see docs/operate/upgrade.md)", true
-	case p == nil && appliance:
-		return "the node runs release 0.1, which is too old for in-place upgrades: boot it once with the new image from the network or removable media, then run this command again (see docs/operate/upgrade.md)", true
 	case p == nil:
-		return "the agent is too old to upgrade itself: install the new binaries on the host manually, then run systemctl restart runink-watchdog runink-keeper runink-agent", false
+		return "the agent cannot upgrade itself: install the new binaries on the host manually, then run systemctl restart runink-watchdog runink-keeper runink-agent", false
 	case p.Netboot && t.Netboot:
 		return whyNoReboot(p), true
 	}
@@ -65,7 +63,7 @@ func whyNoReboot(p *v1.Program) string {
 	if p.GetReboots() {
 		return ""
 	}
-	return "the node does not reboot on request, because it runs release 0.4 or earlier, is a development node, or could not return without a state disk"
+	return "the node does not reboot on request, because it is a development node, or could not return without a state disk"
 }
 
 // whySkipped returns why the rollout cannot change a settled node, or "".
@@ -101,8 +99,6 @@ func hasArrived(r *v1.Rollout, s *Step, n Node) bool {
 		return p.GetDigest() != r.Target.Digest
 	case r.Kind == Undo:
 		return p.GetDigest() == s.Wanted
-	case MayRestart(s) && s.Previous != r.Target.Digest: // an agent of release 0.2 does not install optional binaries
-		return p.GetDigest() == r.Target.Digest
 	}
 	return Runs(r.Target, p)
 }

@@ -111,10 +111,10 @@ func (a *recordingAgent) Change(_ context.Context, req *v1.ChangeJobRequest) (*v
 		return nil, status.Error(codes.FailedPrecondition, job.AlreadyFinished)
 	}
 	a.changed = append(a.changed, req)
-	return &v1.ChangeJobResponse{SwitchesApply: req.Id == 4}, nil // For other jobs, it acts like an earlier release.
+	return &v1.ChangeJobResponse{}, nil
 }
 
-// CancelMany cancels all but the last job if the first is 901. Otherwise it acts like an earlier release.
+// CancelMany cancels all but the last job if the first is 901. Otherwise it rejects the call.
 func (a *recordingAgent) CancelMany(ctx context.Context, req *v1.CancelManyJobsRequest) (*v1.CancelManyJobsResponse, error) {
 	if req.Ids[0] != 901 {
 		return a.UnimplementedJobServiceServer.CancelMany(ctx, req)

@@ -121,7 +121,7 @@ func (p *process) cancelMany(ctx context.Context, refs []reference) ([]reference
 	case cmdline.Transient(err):
 		return nil, err
 	}
-	// An earlier release lacks the call. Any other rejection is repeated, and reported, for each job.
+	// The rejection is repeated, and reported, for each job.
 	return refs, nil
 }
 
@@ -292,15 +292,11 @@ func rejectSteps(refs []reference) error {
 // cluster could not be reached.
 func (p *process) changeOne(ctx context.Context, req *v1.ChangeJobRequest, r reference) (rejection, err error) {
 	req.RequestId, req.Id, req.Indexes = rand.Text(), r.id, r.indexes.String()
-	var resp *v1.ChangeJobResponse
 	var callErr error
 	err = p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
-		resp, callErr = c.Change(ctx, req)
+		_, callErr = c.Change(ctx, req)
 		return callErr
 	})
-	if u := req.Update; err == nil && u != nil && u.Switches != nil && !resp.SwitchesApply { // a leader of an earlier release drops the field
-		return nil, cmdline.Unsupported("an update of Switches before state version 4").WithHint("ask an operator to upgrade all control nodes first")
-	}
 	if callErr == nil || cmdline.Transient(err) {
 		return nil, err
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -70,11 +69,6 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 			return p.moveToTop(ctx, refs)
 		case "wait_job":
 			return p.waitUntilRunning(ctx, refs)
-		}
-		if verb == "uhold" && p.uid != 0 {
-			// For a user other than root, uhold has the same effect as hold. Send hold, because a leader that runs an
-			// earlier release does not support uhold.
-			verb = "hold"
 		}
 		return p.change(ctx, &v1.ChangeJobRequest{Action: verb}, refs)
 	}
@@ -165,15 +159,9 @@ func (p *process) writeScript(ctx context.Context, args []string) error {
 }
 
 // requeueHeld holds and requeues each job in a single call, so that a rejected requeue does not leave the job held.
-// If the leader's release is too old for that call, requeueHeld falls back to two calls.
 func (p *process) requeueHeld(ctx context.Context, refs []reference) error {
 	for _, r := range refs {
 		rejection, err := p.changeOne(ctx, &v1.ChangeJobRequest{Action: "requeuehold"}, r)
-		if kind := errs.KindOf(rejection); kind == errs.Invalid || kind == errs.Unimplemented {
-			if rejection, err = p.changeOne(ctx, &v1.ChangeJobRequest{Action: "hold"}, r); err == nil && rejection == nil {
-				rejection, err = p.changeOne(ctx, &v1.ChangeJobRequest{Action: "requeue"}, r)
-			}
-		}
 		if err := cmp.Or(err, rejection); err != nil {
 			return err
 		}

@@ -9,7 +9,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -171,11 +170,10 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 		return errs.Wrap("Unable to create step for job "+decimal(s.job), cmp.Or(context.Cause(callCtx), err))
 	}
 	defer s.call.Close()
-	if len(shape.TaskNodes) > 0 && !slices.Equal(shape.TaskNodes, job.NodesOf(s.grant)) {
-		return cmdline.Unsupported("host files on nodes that run an earlier release").WithHint("specify the nodes with --nodelist")
-	}
-	if err := s.checkGrant(shape); err != nil {
-		return err
+	if s.config != nil {
+		if err := s.config.Check(len(s.grant.Tasks)); err != nil {
+			return err
+		}
 	}
 	streams, err := s.openStreams()
 	if err != nil {
@@ -203,30 +201,14 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	return cmp.Or(streams.close(), err)
 }
 
-// checkGrant checks that the granted tasks and the job's release suit the step's programs and memory.
-func (s *step) checkGrant(shape *v1.StepShape) error {
-	switch {
-	case !s.grant.Programs && s.programs != nil:
-		return cmdline.Unsupported("--multi-prog, --task-prolog or --task-epilog on nodes that run an earlier release").WithHint("ask an operator to upgrade the nodes")
-	case !s.grant.Programs && max(shape.Memory, shape.MemoryPerCpu, shape.MemoryPerGpu) > 0:
-		s.Notice("the job's nodes run an earlier release, so the step shares the job's memory")
-	case s.config != nil:
-		return s.config.Check(len(s.grant.Tasks))
-	}
-	return nil
-}
-
 // serveMPI offers both PMI and PMIx unless --mpi selects one. MPICH uses PMI, and Open MPI uses PMIx.
 func (s *step) serveMPI(launch *v1.StepLaunch) error {
 	mpi := s.o.Text("mpi")
 	if launch.Pmi = mpi == "" || mpi == "pmi2"; launch.Pmi {
 		s.pmi = newPMIServer(s.fullID(), s.grant.Tasks, s.abort)
 	}
-	switch wantsPMIx := strings.HasPrefix(mpi, "pmix"); {
-	case wantsPMIx && !s.grant.Pmix:
-		return cmdline.Unsupported("PMIx on nodes that run an earlier release").WithHint("start the program with mpirun")
 	// Open MPI 5 does not support PMI, and without PMIx each task would run as an independent program.
-	case wantsPMIx || mpi == "" || mpi == "pmi2":
+	if launch.Pmi || strings.HasPrefix(mpi, "pmix") {
 		launch.Pmix = "slurm.pmix." + s.fullID() + "." + rand.Text()
 		s.pmix = pmix.NewHub(pmix.Step{Name: launch.Pmix, Nodes: job.NodesOf(s.grant)}, func(rank int32, message []byte) {
 			s.call.Send(&v1.StepInput{Message: &v1.StepInput_Pmix{Pmix: &v1.TaskData{Rank: rank, Data: message}}})

@@ -226,9 +226,6 @@ func (s *step) reportEnd(t *v1.TaskEnd) cmdline.ExitCode {
 	if t.OutOfMemory {
 		reason, code = "Out Of Memory", 1
 	}
-	if task := s.grant.Tasks[t.Rank]; s.grant.Memory[task.Share] > 0 && !t.MemoryLimited && t.Error == "" {
-		s.Notice("%s runs an earlier release, and did not limit the memory of task %d", task.Node, t.Rank)
-	}
 	if code != 0 && (!s.o.Has("pty") || t.Error != "") { // an interactive shell exits with the code of its last command, which is not worth reporting
 		s.Report(fmt.Errorf("%s: task %d: %s", s.grant.Tasks[t.Rank].Node, t.Rank, cmp.Or(t.Error, reason)))
 	}

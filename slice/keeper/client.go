@@ -79,10 +79,6 @@ func (c *Client) Launch(ctx context.Context, spec *LaunchSpec, files []*os.File)
 		return nil, errs.Wrap("launch "+spec.ID, err)
 	}
 	h := &Handle{PID: rep.PID, Existing: rep.Existing}
-	if len(received) == 1 { // an older keeper, which returns the other descriptors only from Attach
-		closeAll(received)
-		received = nil
-	}
 	if len(received) > 0 {
 		a, err := newAttachment(rep, received)
 		if err != nil {
@@ -114,23 +110,15 @@ func (c *Client) List(ctx context.Context) ([]Slice, error) {
 
 // Get returns one slice as List would. If the slice is being launched, Get waits for the outcome. Errors: NotFound.
 func (c *Client) Get(ctx context.Context, id string) (*Slice, error) {
-	req := &request{Op: opList, ID: id}
-	for {
-		rep, received, err := c.call(ctx, req, nil)
-		closeAll(received)
-		if err != nil {
-			return nil, errs.Wrap("find slice "+id, err)
-		}
-		for i := range rep.Slices {
-			if rep.Slices[i].ID == id {
-				return &rep.Slices[i], nil
-			}
-		}
-		if !rep.More || len(rep.Slices) == 0 {
-			return nil, errs.E(errs.NotFound, "find slice "+id, "the keeper has no such slice")
-		}
-		req.After = rep.Slices[len(rep.Slices)-1].ID // an older keeper ignores the ID and lists all slices
+	rep, received, err := c.call(ctx, &request{Op: opList, ID: id}, nil)
+	closeAll(received)
+	if err != nil {
+		return nil, errs.Wrap("find slice "+id, err)
 	}
+	if len(rep.Slices) == 0 {
+		return nil, errs.E(errs.NotFound, "find slice "+id, "the keeper has no such slice")
+	}
+	return &rep.Slices[0], nil
 }
 
 // Attachment holds the descriptors through which an agent serves a slice. The keeper keeps its own copies, so
@@ -237,7 +225,7 @@ func (c *Client) Thaw(ctx context.Context, ids []string) error {
 
 // SetCPU changes a slice's CPU limit, in thousandths of a CPU. The limit never drops below the limit given at
 // launch, and the slice's share of contended CPU time does not change. It is not an error if the slice has exited.
-// Errors: NotFound; Unimplemented if the keeper is from an earlier release.
+// Errors: NotFound.
 func (c *Client) SetCPU(ctx context.Context, id string, milli int64) error {
 	_, received, err := c.call(ctx, &request{Op: opSetCPU, ID: id, Limits: &Limits{MilliCPU: milli}}, nil)
 	closeAll(received)

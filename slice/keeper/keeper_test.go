@@ -509,35 +509,6 @@ func TestLargestLaunch(t *testing.T) {
 	}
 }
 
-// The keeper keeps running during an upgrade, so it may be older than the agent. An older keeper replies to a launch
-// with only the pidfd. The handle is then empty, so that the agent calls Attach.
-func TestLaunchByAnOlderKeeper(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "sock")
-	ln, err := listen(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	go func() {
-		c, err := ln.AcceptUnix()
-		if err != nil {
-			return // the test has already failed
-		}
-		defer c.Close()
-		_, _, err = readPacket(c)
-		if err == nil {
-			err = writePacket(c, []byte(`{"pid":7,"pid_fd":true}`), []int{0})
-		}
-		if err != nil {
-			t.Error(err)
-		}
-	}()
-	h, err := NewClient(path).Launch(t.Context(), &LaunchSpec{ID: Key("r", "s", 1)}, nil)
-	if err != nil || h.PID != 7 || h.Channel != nil || h.PidFD != nil {
-		t.Errorf("Launch() = %+v, %v; want PID 7 and no descriptors", h, err)
-	}
-}
-
 // A call whose context is done is never sent, even if a connection is open. Otherwise an agent that is shutting down
 // could kill its slices.
 func TestCancelledCallIsNotSent(t *testing.T) {

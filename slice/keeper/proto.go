@@ -37,11 +37,10 @@ type LaunchSpec struct {
 	// Host is required for all kinds except the pipeline kinds.
 	Host *sandbox.Host `json:"host,omitempty"`
 
-	// GPUs is set for sandbox.GPUPipeline. An older keeper does not know this field, but it rejects that kind, so
-	// the field is never silently ignored.
+	// GPUs is set for sandbox.GPUPipeline.
 	GPUs *sandbox.GPUs `json:"gpus,omitempty"`
 
-	// System is the mount point of a pipeline slice's root file system. Like GPUs, it has its own kinds.
+	// System is the mount point of a pipeline slice's root file system. It has its own kinds.
 	System string `json:"system,omitempty"`
 	// SystemDirs lists further directories of the node, which a slice with a System sees read-only at their own paths.
 	SystemDirs []string `json:"system_dirs,omitempty"`
@@ -201,7 +200,7 @@ type Capabilities struct {
 	// Deadline is the deadman's deadline on CLOCK_BOOTTIME. It is 0 until SetDeadline is first called, and no slice
 	// can be launched while it is 0.
 	Deadline time.Duration `json:"deadline"`
-	// Policies is false for a keeper of release 0.4, which ignores LaunchSpec.Fence and has no Thaw.
+	// Policies is false if the keeper or the watchdog is too old to follow LaunchSpec.Fence. The agent then opens no session.
 	Policies bool `json:"policies,omitempty"`
 }
 

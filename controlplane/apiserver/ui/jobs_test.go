@@ -2,7 +2,6 @@ package ui_test
 
 import (
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -14,7 +13,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/servers"
 	"github.com/runink/runink/tools/testcluster/inprocess"
@@ -36,16 +34,11 @@ type jobSite struct {
 }
 
 func newJobSite(t *testing.T, tune ...func(service.Set)) *jobSite {
-	return newJobSiteAt(t, barn.StateVersion, tune...)
-}
-
-func newJobSiteAt(t *testing.T, stateVersion uint16, tune ...func(service.Set)) *jobSite {
 	testenv.Needs(t, testenv.Time)
 	c := inprocess.New(t)
 	c.Timeout, c.Tune = 8*time.Minute, tune
 	hosts := c.TrackHosts()
 	n := c.NewNode("n1", nil, "")
-	n.Config.StateVersion = stateVersion
 	c.StartNode(n)
 	if _, err := c.SendBootstrap(n, rand.Text()); err != nil {
 		t.Fatal(err)
@@ -133,26 +126,6 @@ func checkPage(b *inprocess.Browser, path, want, unwanted string) error {
 func (s *jobSite) awaitPage(b *inprocess.Browser, path, want, unwanted string) {
 	s.T.Helper()
 	s.Eventually(path, func() error { return checkPage(b, path, want, unwanted) })
-}
-
-func TestArraysAreFoldedDuringAnUpgrade(t *testing.T) {
-	s := newJobSiteAt(t, 3)
-	s.sbatch(bob, &v1.JobSpec{Name: "sweep", Array: "1-3", CpusPerTask: 4})
-	s.waitForJobs(1, 2)
-	s.Join("n2")
-	s.WaitVoters(2)
-	follower := s.Follower()
-	for _, req := range []*v1.ListRunsRequest{{FoldArrays: true}, {WithoutJobs: true}} {
-		if _, err := v1.NewRunServiceClient(s.Operator(follower.Addr)).List(s.Context(), req); !errors.Is(err, errs.Unimplemented) {
-			t.Errorf("%v was forwarded to a leader that may ignore it: %v", req, err)
-		}
-	}
-	b := s.Browser(follower)
-	b.Login(s.operator, "/ui/")
-	s.awaitPage(b, "", "array-1", `id="run-`)
-	s.awaitPage(b, "search?q=sweep", "array-1", `id="run-`)
-	s.awaitPage(b, "?jobs=no", "No matching runs", "sweep")
-	s.awaitPage(b, "queue", "sweep", "Pipelines")
 }
 
 func TestJobPages(t *testing.T) {

@@ -102,7 +102,7 @@ func (v *pipelineView) recentRuns() g.Node {
 func (v *pipelineView) source() g.Node {
 	var content g.Node = h.Div(h.Class("scroll"), h.Pre(h.Class("script"), h.Code(g.Text(strings.TrimRight(v.plan.Text, "\n")))))
 	if v.plan.Text == "" {
-		content = mutedText("The bundle has no copy of the file, because its plan also runs on release 0.4 or the file is very large.")
+		content = mutedText("The bundle has no copy of the file, because it was built without one or the file is very large.")
 	}
 	return h.Section(h.ID("source"), h.H2(g.Text("Source "), h.Span(h.Class("id"), g.Text(v.plan.Source))), content)
 }

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -14,7 +13,6 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -24,16 +22,10 @@ func runStates() []string {
 	return []string{"pending", "running", "committing", "publishing", "succeeded", "failed", "cancelled"}
 }
 
-// foldedRuns lists runs with one row for each array. During an upgrade the leader may be unable to fold arrays, so
-// this control node answers from its own state.
+// foldedRuns lists runs with one row for each array.
 func (p *Pages) foldedRuns(s *session, req *v1.ListRunsRequest) (*v1.ListRunsResponse, error) {
 	req.FoldArrays = true
-	list, err := p.runs.List(s.ctx, req)
-	if errors.Is(err, errs.Unimplemented) {
-		req.Consistency = v1.Consistency_CONSISTENCY_STALE
-		return p.runs.List(s.ctx, req)
-	}
-	return list, err
+	return p.runs.List(s.ctx, req)
 }
 
 func (p *Pages) listRuns(w http.ResponseWriter, r *http.Request, s *session) error {

@@ -4,32 +4,20 @@ import (
 	"slices"
 
 	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
-// addLinks records which slices may share a process, and keeps the slices off the nodes that cannot link processes.
-// Those nodes and their replicas do not know sink groups either. s.Edges must be complete.
+// addLinks records which slices may share a process. s.Edges must be complete.
 func addLinks(s *model.Spec, p *plan.Plan) {
 	groups := p.ProcessGroups()
 	s.Linked = !p.Pairwise() && (len(s.Edges) > 0 || slices.Max(groups) > 0 || p.HasSinkGroups())
 	for i := 0; i < len(s.Slices) && s.Linked; i++ {
 		sl := &s.Slices[i]
-		sl.Group, sl.Labels = groups[i], append(sl.Labels, feature.NodeLinks)
+		sl.Group = groups[i]
 		if n := p.Slices[i].Copy; n > 0 {
 			sl.CopyOf = p.Slices[i-n].Name
 		}
 	}
-}
-
-// CheckLinks rejects a run that older replicas would place as one process for each slice, without its links.
-func CheckLinks(s *model.Spec, stateVersion uint16) error {
-	if !s.Linked || feature.Links.In(stateVersion) {
-		return nil
-	}
-	return errs.E(errs.Unimplemented, "submit run", "the way in which the bundle's slices are connected requires state version %d", feature.Links.Version()).
-		WithField("bundle_digest").WithHint("ask an operator to upgrade all control nodes, or build the bundle with the previous release")
 }
 
 // largestProcesses returns the needs of each process that the run would have if all of its slices shared a node and

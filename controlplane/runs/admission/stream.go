@@ -7,7 +7,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -45,7 +44,7 @@ func addStream(s *model.Spec, p *plan.Plan, req *apiv1.SubmitRunRequest) error {
 			s.Stream.Copies[step]++
 		}
 		if sl := &s.Slices[i]; sl.List == "" {
-			sl.Sinks, sl.DeadLetter, sl.Labels = nil, "", append(sl.Labels, feature.NodeStreams)
+			sl.Sinks, sl.DeadLetter = nil, ""
 		}
 	}
 	return nil

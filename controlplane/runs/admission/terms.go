@@ -5,30 +5,12 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 )
-
-// RejectTerms is called instead of SetTerms below state version 3. It rejects scheduling options (model.Spec.Terms)
-// and GPU requests, because older replicas would drop the options and would not allocate GPUs.
-func RejectTerms(s *model.Spec, requested *apiv1.RunTerms) error {
-	for _, sl := range s.Slices {
-		if sl.Needs.Named.Get(model.GPU) > 0 {
-			return errs.E(errs.Unimplemented, "submit run", "slice %s requests a GPU, which requires state version 3", sl.Name).
-				WithField("bundle_digest").WithHint("ask an operator to upgrade all control nodes")
-		}
-	}
-	if proto.Size(requested) == 0 {
-		return nil
-	}
-	return errs.E(errs.Unimplemented, "submit run", "a pipeline's QOS, nice value, time limit and dependencies require state version 3").
-		WithField("terms").WithHint("ask an operator to upgrade all control nodes")
-}
 
 // SetTerms sets a pipeline's scheduling options and returns its QOS, or nil if it has none. A pipeline does not
 // inherit its herd's default QOS, because that QOS might allow preemption or impose a time limit. requested may be

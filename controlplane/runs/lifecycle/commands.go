@@ -6,12 +6,10 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/internal/feature"
 )
 
-// Command kinds. All of them have a version 1. Version 2 is not supported by replicas of release 0.1. It is used for
-// submissions with connectors or a trace, sessions of nodes with GPUs, and status reports that may set
-// SliceReport.Silent.
+// Command kinds. All of them are proposed as version 1. Stored logs also have other versions of some, with the same
+// handlers.
 const (
 	CmdSubmit        = "runs.submit"
 	CmdPlace         = "runs.place"
@@ -86,40 +84,40 @@ type Hooks struct {
 func Register(reg *barn.Registry, h Hooks) Control {
 	h.tables = &model.Cache{}
 	reg.Handle(CmdSubmit, 1, barn.JSONHandler(h.submit))
-	reg.Handle(CmdSubmit, 2, barn.JSONHandler(h.submit), barn.Since(2))
+	reg.Handle(CmdSubmit, 2, barn.JSONHandler(h.submit))
 	reg.Handle(CmdPlace, 1, barn.JSONHandler(h.place))
 	reg.Handle(CmdStatus, 1, barn.JSONHandler(h.status), barn.Unaudited())
-	reg.Handle(CmdStatus, 2, barn.JSONHandler(h.status), barn.Since(2), barn.Unaudited())
+	reg.Handle(CmdStatus, 2, barn.JSONHandler(h.status), barn.Unaudited())
 	reg.DisableEvents(model.StreamPrefix)
-	reg.Handle(CmdHoldPart, 1, barn.JSONHandler(h.holdPart), barn.Since(feature.HeldParts.Version()), barn.Unaudited())
+	reg.Handle(CmdHoldPart, 1, barn.JSONHandler(h.holdPart), barn.Unaudited())
 	reg.Handle(CmdCommit, 1, barn.JSONHandler(h.commit))
-	reg.Handle(CmdPublish, 1, barn.JSONHandler(h.retryPublish), barn.Since(2))
+	reg.Handle(CmdPublish, 1, barn.JSONHandler(h.retryPublish))
 	reg.Handle(CmdCancel, 1, barn.JSONHandler(h.cancel))
 	reg.Handle(CmdEvict, 1, barn.JSONHandler(h.evict))
-	reg.Handle(CmdPreempt, 1, barn.JSONHandler(h.preempt), barn.Since(2))
-	reg.Handle(CmdWorkers, 1, barn.JSONHandler(h.changeWorkers), barn.Since(feature.Scaling.Version()))
+	reg.Handle(CmdPreempt, 1, barn.JSONHandler(h.preempt))
+	reg.Handle(CmdWorkers, 1, barn.JSONHandler(h.changeWorkers))
 	reg.Handle(CmdFail, 1, barn.JSONHandler(h.failRun))
-	reg.Handle(CmdDelete, 1, barn.JSONHandler(h.deleteRuns), barn.Since(2))
-	reg.Handle(CmdForget, 1, barn.JSONHandler(h.deleteLineage), barn.Since(2))
-	reg.Handle(CmdLog, 1, barn.JSONHandler(h.storeLog), barn.Since(2), barn.Unaudited())
-	reg.Handle(CmdLogReceiver, 1, barn.JSONHandler(setReceiver), barn.Since(2))
+	reg.Handle(CmdDelete, 1, barn.JSONHandler(h.deleteRuns))
+	reg.Handle(CmdForget, 1, barn.JSONHandler(h.deleteLineage))
+	reg.Handle(CmdLog, 1, barn.JSONHandler(h.storeLog), barn.Unaudited())
+	reg.Handle(CmdLogReceiver, 1, barn.JSONHandler(setReceiver))
 	reg.Handle(CmdNodeSession, 1, barn.JSONHandler(h.nodeSession))
-	reg.Handle(CmdNodeSession, 2, barn.JSONHandler(h.nodeSession), barn.Since(2))
-	reg.Handle(CmdNodeSession, feature.LongLeases.Version(), barn.JSONHandler(h.nodeSession), barn.Since(feature.LongLeases.Version()))
+	reg.Handle(CmdNodeSession, 2, barn.JSONHandler(h.nodeSession))
+	reg.Handle(CmdNodeSession, 4, barn.JSONHandler(h.nodeSession))
 	reg.Handle(CmdNodeHealth, 1, barn.JSONHandler(nodeHealth))
 	reg.Handle(CmdNodeLost, 1, barn.JSONHandler(h.nodeLost))
-	reg.Handle(CmdJobsLost, 1, barn.JSONHandler(h.jobsLost), barn.Since(feature.OutagePolicies.Version()))
-	reg.Handle(CmdNodeDuplicate, 1, barn.JSONHandler(nodeDuplicate), barn.Since(feature.DuplicateNodes.Version()))
+	reg.Handle(CmdJobsLost, 1, barn.JSONHandler(h.jobsLost))
+	reg.Handle(CmdNodeDuplicate, 1, barn.JSONHandler(nodeDuplicate))
 	reg.Handle(CmdNodeDrain, 1, barn.JSONHandler(h.nodeDrain))
 	reg.Handle(CmdNodeLabel, 1, barn.JSONHandler(h.nodeLabel))
-	reg.Handle(CmdNodeUpgrade, 1, barn.JSONHandler(h.nodeUpgrade), barn.Since(2))
-	reg.Handle(CmdCheckpoint, 1, barn.JSONHandler(h.checkpoint), barn.Since(3), barn.Unaudited())
-	reg.Handle(CmdJoinParts, 1, barn.JSONHandler(h.joinParts), barn.Since(3), barn.Unaudited())
-	reg.Handle(CmdStopStream, 1, barn.JSONHandler(h.stopStream), barn.Since(3))
-	reg.Handle(CmdDeleteStream, 1, barn.JSONHandler(deleteStream), barn.Since(3))
-	reg.Handle(CmdWantCheckpoint, 1, barn.JSONHandler(wantCheckpoint), barn.Since(3), barn.Unaudited())
-	reg.Handle(CmdHoldStream, 1, barn.JSONHandler(holdStream), barn.Since(3), barn.Unaudited())
-	reg.Handle(CmdRewriteStream, 1, barn.JSONHandler(h.rewriteStream), barn.Since(3))
+	reg.Handle(CmdNodeUpgrade, 1, barn.JSONHandler(h.nodeUpgrade))
+	reg.Handle(CmdCheckpoint, 1, barn.JSONHandler(h.checkpoint), barn.Unaudited())
+	reg.Handle(CmdJoinParts, 1, barn.JSONHandler(h.joinParts), barn.Unaudited())
+	reg.Handle(CmdStopStream, 1, barn.JSONHandler(h.stopStream))
+	reg.Handle(CmdDeleteStream, 1, barn.JSONHandler(deleteStream))
+	reg.Handle(CmdWantCheckpoint, 1, barn.JSONHandler(wantCheckpoint), barn.Unaudited())
+	reg.Handle(CmdHoldStream, 1, barn.JSONHandler(holdStream), barn.Unaudited())
+	reg.Handle(CmdRewriteStream, 1, barn.JSONHandler(h.rewriteStream))
 	return Control{h}
 }
 

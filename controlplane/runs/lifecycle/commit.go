@@ -15,13 +15,12 @@ import (
 
 // Manifest is the payload of CmdCommit, the commit described in ARCHITECTURE.md.
 type Manifest struct {
-	Run     string           `json:"run"`
-	Epochs  []uint64         `json:"epochs"` // one per region, in order
-	Parts   []model.Part     `json:"parts"`  // of all sinks and dead-letter files
-	Lineage json.RawMessage  `json:"lineage,omitempty"`
-	Quality []quality.Result `json:"quality,omitempty"`
-	// Tables requires feature.ManagedTables.
-	Tables []metastore.Write `json:"tables,omitempty"`
+	Run     string            `json:"run"`
+	Epochs  []uint64          `json:"epochs"` // one per region, in order
+	Parts   []model.Part      `json:"parts"`  // of all sinks and dead-letter files
+	Lineage json.RawMessage   `json:"lineage,omitempty"`
+	Quality []quality.Result  `json:"quality,omitempty"`
+	Tables  []metastore.Write `json:"tables,omitempty"`
 }
 
 // commit turns a run's staged parts into its outputs. It fails unless the manifest lists exactly the attempts and

@@ -7,7 +7,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/checkpoint"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -57,11 +56,9 @@ func AdmitIdentity(v barn.View, s *model.Spec, p *plan.Plan) (warnings []string,
 		return nil, nil
 	}
 	id := p.RunIdentity(s.Params, "")
-	if v.Has(feature.StateIdentity) {
-		s.Identity = id
-	}
+	s.Identity = id
 	for _, state := range states {
-		if state.source != "" && s.Identity != nil {
+		if state.source != "" {
 			if err := selectPosition(v, s, p, state.source); err != nil {
 				return nil, err
 			}

@@ -30,8 +30,8 @@ type NodeHello struct {
 	Version     string              `json:"version,omitempty"`
 	Image       string              `json:"image,omitempty"`
 	Capacity    scheduler.Resources `json:"capacity"`
-	GPUs        []string            `json:"gpus,omitempty"`       // from version 2 on
-	GPUModels   []string            `json:"gpu_models,omitempty"` // needs feature.SlurmSites
+	GPUs        []string            `json:"gpus,omitempty"` // from version 2 on
+	GPUModels   []string            `json:"gpu_models,omitempty"`
 	Labels      map[string]string   `json:"labels,omitempty"`
 	NotEnforced []string            `json:"not_enforced,omitempty"`
 	Failing     []string            `json:"failing,omitempty"`
@@ -233,7 +233,7 @@ func (h Hooks) nodeLost(tx *barn.Tx, m barn.Meta, p NodeLoss) (none, error) {
 type DrainRequest struct {
 	Node   string `json:"node"`
 	Drain  bool   `json:"drain"`
-	Down   bool   `json:"down,omitempty"` // see nodeDown; needs feature.OutagePolicies
+	Down   bool   `json:"down,omitempty"` // see nodeDown
 	Reason string `json:"reason,omitempty"`
 }
 

@@ -35,7 +35,7 @@ type SliceReport struct {
 	// These are set only with an exit, from state version 4 on.
 	Resize *slicechan.Resize `json:"resize,omitempty"`
 	Tasks  *apiv1.TaskReport `json:"tasks,omitempty"`
-	// Late is how long ago the slice exited, if an outage has delayed the report. See feature.OutagePolicies.
+	// Late is how long ago the slice exited, if an outage has delayed the report.
 	Late time.Duration `json:"late,omitempty"`
 }
 

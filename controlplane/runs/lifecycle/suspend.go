@@ -31,7 +31,7 @@ func (c Control) SetSuspension(tx *barn.Tx, m barn.Meta, run string, to model.Su
 		if err := cmp.Or(nodeErr, err); err != nil {
 			return err
 		}
-		if suspended && !node.Has(feature.NodeSuspension) {
+		if suspended && !node.Has(feature.NodeLinks) { // only in stored logs
 			return errs.E(errs.Unimplemented, "", "node %s runs an earlier release, which cannot suspend jobs", s.Node).WithHint("upgrade the node")
 		}
 		p := before

@@ -97,12 +97,12 @@ type NodeState struct {
 	Sleep Sleep  `json:"sleep,omitzero"`
 	BMC   string `json:"bmc,omitempty"` // the current BMC problem and how to fix it
 
-	// DuplicateBoots has the boot IDs of other machines with this node's key, newest first. See feature.DuplicateNodes.
+	// DuplicateBoots has the boot IDs of other machines with this node's key, newest first.
 	DuplicateBoots []string    `json:"duplicates,omitempty"`
-	Rollout        RolloutHold `json:"rollout,omitzero"` // see feature.Rollouts
+	Rollout        RolloutHold `json:"rollout,omitzero"`
 	// AwaitedBy is a rollout that waits for the node to return. Until it has decided, the node must not start a long job.
 	AwaitedBy uint32 `json:"awaited_by,omitempty"`
-	// GPUModels holds the exact model of each GPU, or "". See feature.SlurmSites.
+	// GPUModels holds the exact model of each GPU, or "".
 	GPUModels []string `json:"gpu_models,omitempty"`
 }
 
@@ -119,7 +119,7 @@ func (n *NodeState) IsDraining() bool { return n.Draining || n.Rollout.ID != 0 }
 // WhyDraining returns the operator's reason, or else the rollout's.
 func (n *NodeState) WhyDraining() string { return cmp.Or(n.DrainReason, n.Rollout.Reason) }
 
-// Has reports whether the node's agent has announced a feature, such as feature.NodeLinks.
+// Has reports whether the node's agent has announced a feature, such as feature.NodeJobs.
 func (n *NodeState) Has(name string) bool { return n.AgentLabels[name] != "" }
 
 // Sleep is the power state of an idle node. It is set when the leader decides to power off the node, and cleared

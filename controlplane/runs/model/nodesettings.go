@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slurm/job"
 )
@@ -64,17 +63,14 @@ func (n *NodeState) Weight() int64 {
 	return 0
 }
 
-// CheckLabelSyntax returns an error unless a cluster with the given state version can store a node label.
-func CheckLabelSyntax(key, value string, stateVersion uint16) error {
+// CheckLabelSyntax returns an error if key and value are not a valid node label.
+func CheckLabelSyntax(key, value string) error {
 	invalid := errs.E(errs.Invalid, "", "invalid label %.80q=%.80q", key, value).WithField("set")
 	if !plan.IsFeatureLabel(key) || value != "" && !plan.IsFeatureLabel(value) {
 		return invalid.WithHint("use up to 63 letters, digits and . _ / - : + @, beginning with a letter or digit")
 	}
 	if job.IsNodeSetting(key) && !isValidSetting(key, value) {
 		return invalid.WithHint("use %s=NUMBER, %s=TYPE, %[2]s:NUMBER=TYPE or %[3]s=TYPE", job.WeightLabel, job.GPUTypeLabel, job.GPUTypeLabelFor("DETECTED"))
-	}
-	if isReleased := plan.IsNodeLabel(key) && (value == "" || plan.IsNodeLabel(value)); !isReleased && !feature.SlurmSites.In(stateVersion) {
-		return feature.SlurmSites.Missing("the label " + key)
 	}
 	return nil
 }

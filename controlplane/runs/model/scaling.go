@@ -24,9 +24,9 @@ type ScalingSpec struct {
 	TaskBytes int64    `json:"task_bytes,omitempty"`
 	// FixedMemory lists the slices whose memory must not change.
 	FixedMemory []string `json:"fixed_memory,omitempty"`
-	// Pools has an entry for each slice that may need workers although its input is small. It requires feature.Pools.
+	// Pools has an entry for each slice that may need workers although its input is small.
 	Pools map[string]Pool `json:"pools,omitempty"`
-	// UsesNodeEngine is set if the bundle has no binary, so each process has the release of its node. It requires feature.Pools.
+	// UsesNodeEngine is set if the bundle has no binary, so each process has the release of its node.
 	UsesNodeEngine bool `json:"uses_node_engine,omitempty"`
 }
 

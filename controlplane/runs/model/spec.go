@@ -57,7 +57,7 @@ type Spec struct {
 	// Linked is set if the slices may share processes, and two processes have one connection for all of their edges.
 	// See process.go.
 	Linked bool `json:"linked,omitempty"`
-	// Identity is set for a pipeline that keeps state between runs. It requires feature.StateIdentity.
+	// Identity is set for a pipeline that keeps state between runs.
 	Identity *plan.Identity `json:"identity,omitempty"`
 	// PositionSuffixes holds, by source, the end of the key of a position that is stored per table. It is set only
 	// together with Identity.
@@ -68,7 +68,7 @@ type Spec struct {
 
 	// TableReads lists the sources that read managed tables.
 	TableReads []TableRead `json:"table_reads,omitempty"`
-	// ExternalWrites lists the external tables whose data the run publishes. It requires feature.ManagedTables.
+	// ExternalWrites lists the external tables whose data the run publishes.
 	ExternalWrites []string `json:"external_writes,omitempty"`
 
 	HasDeadLetterFile bool `json:"-"` // the plan has a dead-letter file; valid only during admission

@@ -286,7 +286,7 @@ type Part struct {
 	Digest string `json:"digest"`
 	// StagedBytes is the size of the files that the part lists, if it is the manifest of a staged sink.
 	StagedBytes int64 `json:"staged_bytes,omitempty"`
-	// Held is true if a task has stored the part, so the node of Slice has not verified it. It needs feature.HeldParts.
+	// Held is true if a task has stored the part, so the node of Slice has not verified it.
 	Held bool `json:"held,omitempty"`
 	// These are set only in streaming runs.
 	Header int64 `json:"header,omitempty"` // length of the header that every part of the output starts with

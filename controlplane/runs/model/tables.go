@@ -6,7 +6,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// TableRead is a source that reads a managed table. It requires feature.ManagedTables.
+// TableRead is a source that reads a managed table.
 type TableRead struct {
 	Block string `json:"block"`
 	Table string `json:"table"`

@@ -12,8 +12,7 @@ const TracingKey = "/tracing"
 // TraceIDPlaceholder is replaced with a run's trace ID in Tracing.Link.
 const TraceIDPlaceholder = "{trace_id}"
 
-// Tracing controls whether new runs are traced. It can be enabled only from state version 2 on, so fields that are
-// stored only for traced runs never reach an older replica.
+// Tracing controls whether new runs are traced.
 type Tracing struct {
 	On   bool   `json:"on,omitempty"`
 	Link string `json:"link,omitempty"` // URL template for a trace in the tracing backend

@@ -17,7 +17,6 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -85,14 +84,11 @@ func (c *Coordinator) advanceRun(v barn.View, r *run) (*lifecycle.Checkpoint, er
 			return nil, err
 		}
 	}
-	if err := c.sendOrders(r, s, now, v.Has(feature.ReopenedOutputs)); err != nil {
+	if err := c.sendOrders(r, s, now); err != nil {
 		return nil, err
 	}
 	if len(r.round.Missing(&s.Stream)) == 0 {
 		ready.Epochs[0], ready.Reports = r.epoch, r.round.Reported(&s.Stream)
-		if !v.Has(feature.TableSnapshots) {
-			dropSnapshots(ready.Reports)
-		}
 		if ready.Recent, r.quality, err = s.Recent.Evaluate(r.plan, now, ready.Reports); err != nil {
 			return nil, err
 		}
@@ -187,7 +183,7 @@ func (l *sliceAttempt) checkBlobs(s *model.Stream, parts []checkpoint.Part, blob
 	return nil
 }
 
-func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time, reopens bool) (err error) {
+func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time) (err error) {
 	cut, storeTime := r.round.Cut(&s.Stream, now), r.round.StoreTime(&s.Stream)
 	if cut == s.N {
 		r.cutAt = time.Time{}
@@ -198,7 +194,7 @@ func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time, reopens
 		order := checkpoint.Order{Cut: cut, Committed: s.N, StoreTime: storeTime, Stop: s.Stop, Drain: s.Drain, CatchUp: s.SeeksCorrection(), Finished: s.Finished}
 		if sinks := attempt.sinks; len(sinks) > 0 {
 			order = checkpoint.Order{Published: s.LastPublished(sinks...), Publish: s.Stream.Next(sinks...), Finished: s.Finished && !s.Unpublished()}
-			order.MayRefuse = reopens && !s.Finished
+			order.MayRefuse = !s.Finished
 		}
 		out := &apiv1.SliceOrder{Key: attempt.key, MaxAge: durationpb.New(c.maxAge())}
 		if out.Order, err = checkpoint.Encode(&order); err != nil {
@@ -220,16 +216,6 @@ func (c *Coordinator) sendOrders(r *run, s *model.Stream, now time.Time, reopens
 		attempt.node.send(out)
 	}
 	return nil
-}
-
-// dropSnapshots removes the field that a replica of an earlier release would not store.
-func dropSnapshots(reports []checkpoint.Report) {
-	for _, report := range reports {
-		for block, n := range report.Counts {
-			n.Snapshot = ""
-			report.Counts[block] = n
-		}
-	}
 }
 
 // changesLineage reports whether any block has just read or written its first rows in this run, or has read another

@@ -22,9 +22,5 @@ func TestNewSnapshotRenewsTheLineage(t *testing.T) {
 		if got := changesLineage(before, reports); got != want {
 			t.Errorf("changesLineage with snapshot %q = %t, want %t", snapshot, got, want)
 		}
-		dropSnapshots(reports)
-		if got := before["orders"].Plus(reports[0].Counts["orders"]); got.In != 10 || got.Snapshot != "1" {
-			t.Errorf("without snapshot %q, the sum is %+v", snapshot, got)
-		}
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -104,17 +103,15 @@ type storeConfig struct {
 const passwordPath = "annotations/password"
 
 func register(reg *barn.Registry) {
-	since := barn.Since(2)
-	reg.Handle(cmdAdd, 1, barn.JSONHandler(addBatch), since)
-	reg.Handle(cmdDelete, 1, barn.JSONHandler(recordDeletion), since)
-	reg.Handle(cmdReplace, 1, barn.JSONHandler(replaceBatch), since, barn.Unaudited())
-	reg.Handle(cmdMoved, 1, barn.JSONHandler(markMoved), since, barn.Unaudited())
-	reg.Handle(cmdSetStore, 1, barn.JSONHandler(setStore), since)
-	reg.Handle(cmdPurged, 1, barn.JSONHandler(finishPurge), since, barn.Unaudited())
-	reg.Handle(cmdJoin, 1, barn.JSONHandler(mergeBlobs), barn.Since(3), barn.Unaudited())
-	asTable := barn.Since(feature.ManagedTables.Version())
-	reg.Handle(cmdSnapshot, 1, barn.JSONHandler(recordSnapshot), asTable, barn.Unaudited())
-	reg.Handle(cmdRelease, 1, barn.JSONHandler(eraseSnapshots), asTable, barn.Unaudited())
+	reg.Handle(cmdAdd, 1, barn.JSONHandler(addBatch))
+	reg.Handle(cmdDelete, 1, barn.JSONHandler(recordDeletion))
+	reg.Handle(cmdReplace, 1, barn.JSONHandler(replaceBatch), barn.Unaudited())
+	reg.Handle(cmdMoved, 1, barn.JSONHandler(markMoved), barn.Unaudited())
+	reg.Handle(cmdSetStore, 1, barn.JSONHandler(setStore))
+	reg.Handle(cmdPurged, 1, barn.JSONHandler(finishPurge), barn.Unaudited())
+	reg.Handle(cmdJoin, 1, barn.JSONHandler(mergeBlobs), barn.Unaudited())
+	reg.Handle(cmdSnapshot, 1, barn.JSONHandler(recordSnapshot), barn.Unaudited())
+	reg.Handle(cmdRelease, 1, barn.JSONHandler(eraseSnapshots), barn.Unaudited())
 }
 
 // insertBatches stores batches under new IDs that are lower than all existing IDs. The IDs are derived from the

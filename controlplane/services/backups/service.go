@@ -24,7 +24,6 @@ import (
 	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -71,9 +70,6 @@ func (s *server) Set(ctx context.Context, req *v1.SetBackupsRequest) (*v1.Backup
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return nil, err
-	}
-	if !v.Has(feature.Backups) {
-		return nil, feature.Backups.Missing("an automatic backup")
 	}
 	var p setPayload
 	if req.Uri != off {

@@ -13,7 +13,6 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -103,12 +102,11 @@ func (st *state) request() {
 }
 
 func register(reg *barn.Registry) {
-	since := barn.Since(feature.Backups.Version())
-	reg.Handle(cmdSet, 1, handler(applySet), since)
-	reg.Handle(cmdStart, 1, handler(applyStart), since)
-	reg.Handle(cmdFolder, 1, handler(applyFolder), since, barn.Unaudited())
-	reg.Handle(cmdDone, 1, handler(applyDone), since)
-	reg.Handle(cmdFailed, 1, handler(applyFailed), since, barn.Unaudited())
+	reg.Handle(cmdSet, 1, handler(applySet))
+	reg.Handle(cmdStart, 1, handler(applyStart))
+	reg.Handle(cmdFolder, 1, handler(applyFolder), barn.Unaudited())
+	reg.Handle(cmdDone, 1, handler(applyDone))
+	reg.Handle(cmdFailed, 1, handler(applyFailed), barn.Unaudited())
 }
 
 func handler[P any](change func(*barn.Tx, barn.Meta, *state, P) error) barn.Handler {

@@ -32,9 +32,6 @@ func TestStorageQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectStored("at state version 2", 300, 350)
-	if err := setQuota(1000); !errors.Is(err, errs.Conflict) {
-		t.Errorf("setting a storage quota at state version 2: got %v, want Conflict, because an older replica would lose the quota", err)
-	}
 	backup := c.Snapshot()
 	if strings.Contains(string(backup), "/blobsum/") {
 		t.Error("the backup at state version 2 has /blobsum/ keys, which a release of that version does not write")

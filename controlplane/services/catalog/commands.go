@@ -10,7 +10,6 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
 )
@@ -35,12 +34,12 @@ const importReporter = "import by "
 type none struct{}
 
 func register(reg *barn.Registry) {
-	reg.Handle(cmdLearn, 1, barn.JSONHandler(applyIngest), barn.Since(feature.Catalog.Version()), barn.Unaudited())
-	reg.Handle(cmdSet, 1, barn.JSONHandler(setMetadata), barn.Since(feature.Catalog.Version()))
-	reg.Handle(cmdImport, 1, barn.JSONHandler(importContract), barn.Since(feature.Catalog.Version()))
-	reg.Handle(cmdDelete, 1, barn.JSONHandler(deleteDataset), barn.Since(feature.Catalog.Version()))
-	reg.Handle(cmdTerm, 1, barn.JSONHandler(setTerm), barn.Since(feature.Catalog.Version()))
-	reg.Handle(cmdExpire, 1, barn.JSONHandler(expire), barn.Since(feature.Catalog.Version()), barn.Unaudited())
+	reg.Handle(cmdLearn, 1, barn.JSONHandler(applyIngest), barn.Unaudited())
+	reg.Handle(cmdSet, 1, barn.JSONHandler(setMetadata))
+	reg.Handle(cmdImport, 1, barn.JSONHandler(importContract))
+	reg.Handle(cmdDelete, 1, barn.JSONHandler(deleteDataset))
+	reg.Handle(cmdTerm, 1, barn.JSONHandler(setTerm))
+	reg.Handle(cmdExpire, 1, barn.JSONHandler(expire), barn.Unaudited())
 }
 
 // setPayload is the payload of cmdSet. Nil fields are left unchanged.

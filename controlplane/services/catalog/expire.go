@@ -12,7 +12,6 @@ import (
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -50,7 +49,7 @@ type cutoffs struct{ lineage, jobRuns retention.Cutoff }
 // expireOld deletes the records that are older than the lineage retention period.
 func (s *Server) expireOld(ctx context.Context, c *cutoffs) error {
 	v, err := s.host.Barn.View(ctx, barn.Stale)
-	if err != nil || !v.Has(feature.Catalog) {
+	if err != nil {
 		return err
 	}
 	periods, err := retention.Read(v)

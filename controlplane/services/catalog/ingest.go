@@ -14,7 +14,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -30,7 +29,6 @@ type ingestBatch struct {
 	Pipelines map[string]pipeline `json:"pipelines,omitempty"` // by pipelineKey
 	Index     uint64              `json:"index,omitempty"`     // log index of the last record; 0 if another part of the batch follows
 	// Marked lists the herds in which a use gives a known dataset a new mark, and Spread is a herd whose copies have got theirs.
-	// Both require feature.ManagedTables.
 	Marked []string `json:"marked,omitempty"`
 	Spread string   `json:"spread,omitempty"`
 }
@@ -106,7 +104,7 @@ func (s *Server) ingestNext(ctx context.Context) (more bool, err error) {
 		return false, ctx.Err()
 	}
 	v, err := s.host.Barn.View(ctx, barn.Stale)
-	if err != nil || !v.Has(feature.Catalog) {
+	if err != nil {
 		return false, err
 	}
 	after, _, err := ingestedIndex.Get(v, "")

@@ -9,7 +9,6 @@ import (
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // markCopies passes new marks on to the datasets that the last runs of a herd's pipelines have already written, and to its tables.
@@ -58,7 +57,7 @@ func herdsWithNewMarks(v barn.View, uses []datasetUse) (herds []string, _ error)
 	for i := range uses {
 		u := &uses[i]
 		marks := addMarks(nil, u.Fields)
-		if len(marks) == 0 || u.Masked || slices.Contains(herds, u.Herd) || !v.Has(feature.ManagedTables) {
+		if len(marks) == 0 || u.Masked || slices.Contains(herds, u.Herd) {
 			continue
 		}
 		e, exists, err := entries.Get(v, governance.DatasetKey(governance.DatasetID(u.Herd, u.URI)))

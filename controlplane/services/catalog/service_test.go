@@ -1,7 +1,6 @@
 package catalog_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -137,39 +136,6 @@ func TestSubmissionWarnsOfBreakingChanges(t *testing.T) {
 	if got := warnings(inprocess.CopyPlan("mailing", "file://orders-15", "file://letters", "id", "mail")); !strings.Contains(got, "deprecated: Use v2.") || !strings.Contains(got, "column mail is missing") {
 		t.Errorf("unexpected warnings for the reader: %s", got)
 	}
-}
-
-// The catalog writes nothing while the cluster may still contain a replica of the previous release. After the
-// upgrade, the catalog includes the datasets of runs that finished before the upgrade.
-func TestCatalogAfterAnUpgrade(t *testing.T) {
-	c := inprocess.New(t)
-	c.Leases = inprocess.ShortLeases
-	n := c.NewNode("n1", nil, "")
-	n.Config.StateVersion = 1
-	c.StartNode(n)
-	if _, err := c.SendBootstrap(n, "bootstrap-1"); err != nil {
-		t.Fatal(err)
-	}
-	c.PutHerd("analytics", &v1.Resources{})
-	a := c.NewAgent(n, inprocess.NewLiveSet())
-	a.Work = func(context.Context, *v1.SliceAssignment) inprocess.Exit {
-		return inprocess.Success(map[string]string{"out": "{}\n"})
-	}
-	a.Start()
-	c.WaitSucceeded(c.Submit(inprocess.CopyPlan("clean", "file://raw", "file://orders", "id")).Id)
-	if got := c.SearchCatalog(c.Catalog(), &v1.SearchCatalogRequest{}); got != "" || strings.Contains(string(c.Snapshot()), "/catalog/") {
-		t.Errorf("state version 1 has a catalog: %s", got)
-	}
-	a.Stop()
-	n.Stop(t)
-	n.Config.StateVersion, c.Leases = 0, inprocess.ShortLeases
-	c.StartNode(n)
-	c.Eventually("the earlier run is in the catalog", func() error {
-		if got := c.SearchCatalog(c.Catalog(), &v1.SearchCatalogRequest{Query: "id"}); got != "orders raw" {
-			return errors.New(got)
-		}
-		return nil
-	})
 }
 
 // A dataset's page shows quality results, even for runs that a quality rule stopped. Two users can edit the dataset

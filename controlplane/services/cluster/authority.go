@@ -13,7 +13,6 @@ import (
 	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/internal/trust/seal"
@@ -67,10 +66,6 @@ func (s *server) OfferAuthority(ctx context.Context, _ *v1.OfferAuthorityRequest
 	v, cl, err := s.readCluster(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if version := v.StateVersion(); !feature.KeyRotation.In(version) {
-		return nil, errs.E(errs.Conflict, "rotate authority", "the cluster is at state version %d, but version 2 is required", version).
-			WithHint("upgrade the control nodes that run an older release; `runink cluster status` lists them")
 	}
 	key, err := pki.NewKey()
 	if err != nil {
@@ -183,7 +178,7 @@ func (s *server) finishCARotations(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if ok && len(c.FormerCAs) > 0 && v.Has(feature.KeyRotation) {
+		if ok && len(c.FormerCAs) > 0 {
 			if err := s.retireOldCA(ctx, v, c); err != nil {
 				return err
 			}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/internal/feature"
 )
 
 // candidate is a member, and how long it has failed to keep up with the leader.
@@ -98,9 +97,6 @@ func (s *server) adjustVoters(ctx context.Context, all []candidate) error {
 	q, _, err := quorumSetting.Get(v, "")
 	if err != nil {
 		return err
-	}
-	if !v.Has(feature.SpareVoters) {
-		q.ReplaceAfterSeconds = int64(maxReplaceAfter.Seconds())
 	}
 	m, ok := q.nextChange(all)
 	switch {

@@ -11,7 +11,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -45,12 +44,11 @@ type quorumChange struct {
 }
 
 func registerQuorum(reg *barn.Registry) {
-	since := barn.Since(feature.SpareVoters.Version())
-	reg.Handle(cmdSetQuorum, 1, barn.JSONAction(applyQuorum), since)
+	reg.Handle(cmdSetQuorum, 1, barn.JSONAction(applyQuorum))
 	reg.Handle(cmdTakeVote, 1, barn.JSONAction(func(tx *barn.Tx, node string) error {
 		tx.Audit(map[string]string{"node": node})
 		return nil
-	}), since)
+	}))
 }
 
 func applyQuorum(tx *barn.Tx, change quorumChange) error {

@@ -18,7 +18,6 @@ import (
 	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -60,7 +59,7 @@ func RegisterRecovery(reg *barn.Registry, services service.Set, removeNode ident
 			"last_change": r.LastChange.UTC().Format(time.RFC3339), "missing_artifacts": fmt.Sprint(r.MissingArtifacts),
 		})
 		return struct{}{}, lastRecovery.Put(tx, "", r)
-	}), barn.Since(feature.Recovery.Version()))
+	}))
 }
 
 // Recover implements ClusterService.
@@ -107,9 +106,9 @@ func (s *server) planRecovery(ctx context.Context, v barn.View) (r recovery, err
 	if err := s.checkLeaderless(); err != nil {
 		return r, err
 	}
-	if !feature.Recovery.In(s.maxStateVersion(v)) {
-		return r, feature.Recovery.Missing("a recovery").
-			WithHint("this node may still roll back its upgrade; use `runink cluster snapshot --stale` and `runink cluster bootstrap --from`")
+	if maxStateVersion(s.h, v) < barn.MinStateVersion {
+		return r, errs.E(errs.Conflict, opRecover, "a recovery would raise the state version, but this node may still roll back its upgrade").
+			WithHint("use `runink cluster snapshot --stale` and `runink cluster bootstrap --from`")
 	}
 	nodes, err := identity.ControlNodes(v)
 	if err != nil {

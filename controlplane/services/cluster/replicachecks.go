@@ -102,7 +102,7 @@ func (s *server) checkMembers(ctx context.Context, v barn.View) (problems []*v1.
 		case s.absences.of(m.ID) > s.h.TimeScale.Apply(maxLag):
 			p.Reason = fmt.Sprintf("control node %s responds, but does not keep up with the leader's log", p.Node)
 			p.Advice = "check its disk, and that the leader reaches its Raft port; remove it only if that does not help"
-		case status.NewestStateVersion < uint32(s.maxStateVersion(v)):
+		case status.NewestStateVersion < uint32(maxStateVersion(s.h, v)):
 			p.Severity = health.Warning
 			p.Subject = "release"
 			p.Reason = fmt.Sprintf("control node %s has not finished its upgrade, so the features of the new release are off", p.Node)

@@ -13,7 +13,6 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/trust/seal"
 )
 
@@ -36,10 +35,6 @@ func (s *server) RotateSecrets(ctx context.Context, req *v1.RotateSecretsRequest
 			return nil, err
 		}
 		return &v1.RotateSecretsResponse{RecoveryKey: kek.Recovery(), SealingKey: cl.KEK, FormerSealingKey: r.Old, Began: timestamppb.New(r.Began)}, nil
-	}
-	if version := v.StateVersion(); !feature.KeyRotation.In(version) {
-		return nil, errs.E(errs.Conflict, op, "state version 2 is required, but the cluster is at version %d", version).
-			WithHint("upgrade, start or remove the control nodes that are outdated or down; `runink cluster status` lists them")
 	}
 	if err := cl.CheckCanRotate(); err != nil {
 		return nil, err

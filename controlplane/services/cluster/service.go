@@ -125,10 +125,10 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 		Name: cl.Name, ClusterId: cl.ID, Term: st.Term, Applied: v.Index(), AnsweredBy: h.Node,
 		Nodes: int32(len(nodes)), KekProtection: kekProtection,
 		Version: buildinfo.Read().Version, GoVersion: buildinfo.Read().Go, ImageDigest: s.h.Image,
-		StateVersion: uint32(v.StateVersion()), NewestStateVersion: uint32(s.maxStateVersion(v)), UpgradeFirst: s.outdatedNodes.get(),
+		StateVersion: uint32(v.StateVersion()), NewestStateVersion: uint32(maxStateVersion(s.h, v)), UpgradeFirst: s.outdatedNodes.get(),
 		SealingKey: cl.KEK, FormerSealingKey: cl.Rotation.Old,
 		AuthorityChain: cl.Chain, Rebuilding: h.Barn.Rebuilding(),
-		RunsTasks: v.Has(feature.PlanVersion5) && allRunTasks(nodes),
+		RunsTasks: allRunTasks(nodes),
 	}
 	if out.Revoked, err = s.h.Issuer.Revoked(); err != nil {
 		return nil, err
@@ -155,13 +155,13 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 	return out, nil
 }
 
-// allRunTasks reports whether there are workers, and a plan of version 5 could run as tasks on any of them.
+// allRunTasks reports whether there are workers, and a plan could run as tasks on any of them. The CLI of the previous release asks.
 func allRunTasks(nodes []*v1.Node) (hasWorkers bool) {
 	for _, n := range nodes {
 		if n.GetState() == model.NodeLost || n.GetCapacity().GetMemory() == 0 {
 			continue
 		}
-		if n.Labels[feature.NodePlanVersion5] == "" || n.Labels[feature.NodeWorkers] == "" {
+		if n.Labels[feature.NodeWorkers] == "" {
 			return false
 		}
 		hasWorkers = true

@@ -16,16 +16,15 @@ func TestAllRunTasks(t *testing.T) {
 		}
 		return n
 	}
-	control, upgraded := &v1.Node{State: model.NodeControl}, worker(model.NodeReady, feature.NodePlanVersion5, feature.NodeWorkers)
+	control, upgraded := &v1.Node{State: model.NodeControl}, worker(model.NodeReady, feature.NodeWorkers)
 	for name, test := range map[string]struct {
 		nodes []*v1.Node
 		want  bool
 	}{
 		"upgraded workers":           {[]*v1.Node{control, upgraded}, true},
 		"no workers":                 {[]*v1.Node{control}, false},
-		"a worker of release 0.4":    {[]*v1.Node{upgraded, worker(model.NodeReady, feature.NodeWorkers)}, false},
-		"such a worker is lost":      {[]*v1.Node{upgraded, worker(model.NodeLost, feature.NodeWorkers)}, true},
-		"a worker without a network": {[]*v1.Node{worker(model.NodeReady, feature.NodePlanVersion5)}, false},
+		"a lost worker":              {[]*v1.Node{upgraded, worker(model.NodeLost)}, true},
+		"a worker without a network": {[]*v1.Node{worker(model.NodeReady)}, false},
 	} {
 		if got := allRunTasks(test.nodes); got != test.want {
 			t.Errorf("%s: got %t, want %t", name, got, test.want)

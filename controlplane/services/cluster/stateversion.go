@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -43,14 +44,14 @@ func (s *server) raiseStateVersion(ctx context.Context) error {
 			<-ctx.Done() // the state version never decreases
 			return nil
 		}
-		target, outdated, err := s.commonStateVersion(ctx, v)
+		support, err := CommonStateVersion(ctx, s.h, v, s.h.StateVersion)
 		if err != nil {
 			return err
 		}
-		s.outdatedNodes.set(outdated)
-		if target > v.StateVersion() {
-			s.h.Log.Info("raising the state version, which all control nodes support", "version", target)
-			if err := s.h.Barn.RaiseStateVersion(ctx, target); err != nil {
+		s.outdatedNodes.set(support.Outdated)
+		if support.Version > v.StateVersion() {
+			s.h.Log.Info("raising the state version, which all control nodes support", "version", support.Version)
+			if err := s.h.Barn.RaiseStateVersion(ctx, support.Version); err != nil {
 				return err
 			}
 			continue
@@ -63,50 +64,56 @@ func (s *server) raiseStateVersion(ctx context.Context) error {
 // maxStateVersion returns the highest state version that this replica accepts. While the node runs a new release on
 // trial, it accepts nothing above the current state version, because the previous release would reject a newer state
 // after a rollback.
-func (s *server) maxStateVersion(v barn.View) uint16 {
-	if s.h.OnTrial != nil && s.h.OnTrial() {
-		return min(v.StateVersion(), s.h.StateVersion)
+func maxStateVersion(h *service.Host, v barn.View) uint16 {
+	if h.OnTrial != nil && h.OnTrial() {
+		return min(v.StateVersion(), h.StateVersion)
 	}
-	return s.h.StateVersion
+	return h.StateVersion
 }
 
-// commonStateVersion returns the highest state version that every control node supports, and the nodes that do not
-// support this replica's version. A node that does not respond is assumed to support only version 1, because the
-// release it will run when it returns is unknown.
-func (s *server) commonStateVersion(ctx context.Context, v barn.View) (uint16, []string, error) {
+// Support describes which state versions the control nodes support.
+type Support struct {
+	Version  uint16   // the highest that all of them support
+	Outdated []string // the nodes that do not support the wanted version, or do not respond
+	Older    []string // those among them that respond, other than this node
+}
+
+// CommonStateVersion asks all control nodes. A node that does not respond is assumed to support only the current
+// version, because the release that it will run when it returns is unknown.
+func CommonStateVersion(ctx context.Context, h *service.Host, v barn.View, wanted uint16) (Support, error) {
 	nodes, err := identity.ControlNodes(v)
 	if err != nil {
-		return 0, nil, err
+		return Support{}, err
 	}
-	names := s.h.Peers.Members()
+	names := h.Peers.Members()
 	for _, n := range nodes {
 		if n.Member() && !slices.Contains(names, n.Name) { // joined, but not yet in the Raft group
 			names = append(names, n.Name)
 		}
 	}
-	common := s.maxStateVersion(v)
-	var outdated []string
-	if common < s.h.StateVersion {
-		outdated = append(outdated, s.h.Node)
+	support := Support{Version: maxStateVersion(h, v)}
+	if support.Version < wanted {
+		support.Outdated = append(support.Outdated, h.Node)
 	}
 	for _, name := range names {
-		if name == s.h.Node {
+		if name == h.Node {
 			continue
 		}
-		newest := s.supportedStateVersion(ctx, name)
-		if newest < s.h.StateVersion {
-			outdated = append(outdated, name)
+		newest := v.StateVersion()
+		st, err := h.Peers.StatusOf(ctx, name, 5*time.Second)
+		if err != nil {
+			h.Log.Debug("cannot get a control node's supported state version", "node", name, "err", err)
+		} else {
+			newest = uint16(st.GetNewestStateVersion())
 		}
-		common = min(common, newest)
+		support.Version = min(support.Version, newest)
+		if newest >= wanted {
+			continue
+		}
+		support.Outdated = append(support.Outdated, name)
+		if err == nil {
+			support.Older = append(support.Older, name)
+		}
 	}
-	return common, outdated, nil
-}
-
-func (s *server) supportedStateVersion(ctx context.Context, node string) uint16 {
-	st, err := s.h.Peers.StatusOf(ctx, node, 5*time.Second)
-	if err != nil {
-		s.h.Log.Debug("cannot get a control node's supported state version", "node", node, "err", err)
-		return 1
-	}
-	return uint16(max(st.GetNewestStateVersion(), 1))
+	return support, nil
 }

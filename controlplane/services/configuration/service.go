@@ -15,7 +15,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -39,9 +38,8 @@ func Service() service.Definition {
 		},
 		New: func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
 		Commands: func(reg *barn.Registry) {
-			since := barn.Since(feature.SlurmSites.Version())
-			reg.HandleBatch(cmdApply, since)
-			reg.Handle(cmdRecord, 1, barn.JSONHandler(recordApply), since)
+			reg.HandleBatch(cmdApply)
+			reg.Handle(cmdRecord, 1, barn.JSONHandler(recordApply))
 		},
 	}
 }
@@ -100,9 +98,6 @@ func (s *server) Apply(ctx context.Context, req *v1.ApplyConfigurationRequest) (
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return nil, err
-	}
-	if !req.DryRun && !v.Has(feature.SlurmSites) {
-		return nil, feature.SlurmSites.Missing("applying a configuration")
 	}
 	for attempt := range maxAttempts {
 		if _, same, ok := v.StoredResult(ctx, cmdApply, service.CallerOf(ctx).String(), attemptID(req, attempt)); ok && same {

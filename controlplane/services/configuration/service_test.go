@@ -231,15 +231,6 @@ func TestRetryHasNoFurtherEffect(t *testing.T) {
 	})
 }
 
-func TestOlderCluster(t *testing.T) {
-	old := inprocess.OneNodeAtVersion(t, 4)
-	c := &cluster{Cluster: old, t: t, api: old.Operator()}
-	c.mustApply(c.export(), dryRun)
-	if _, err := c.apply("herds: [{name: lab}]"); errs.KindOf(err) != errs.Unimplemented {
-		t.Errorf("got %v, want an error about the state version", err)
-	}
-}
-
 // serveReceivers answers as an OpenID provider, a trace receiver and a BMC. It records the latest credential.
 func serveReceivers(t *testing.T) (server *httptest.Server, ca string, authorization *atomic.Value) {
 	authorization = &atomic.Value{}

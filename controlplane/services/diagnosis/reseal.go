@@ -13,7 +13,7 @@ func register(reg *barn.Registry) {
 	reg.Handle(cmdReseal, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, node string) (any, error) {
 		tx.Audit(map[string]string{"node": node})
 		return nil, nil
-	}), barn.Since(4))
+	}))
 }
 
 // Reseal implements DiagnosisService. It lets a node unlock its disk on the next boot even if the firmware

@@ -25,7 +25,6 @@ import (
 	"github.com/runink/runink/controlplane/services/backups"
 	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -69,13 +68,13 @@ type replacePayload struct {
 }
 
 func register(reg *barn.Registry, control lifecycle.Control) {
-	reg.Handle(cmdRecord, 1, barn.JSONHandler(storeRecord), barn.Since(2))
+	reg.Handle(cmdRecord, 1, barn.JSONHandler(storeRecord))
 	reg.Handle(cmdReplace, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p replacePayload) (bool, error) {
 		tx.Audit(map[string]string{"run": p.Run, "output": p.With.Block})
 		err := control.ReplacePart(tx, p.Run, p.With.Block, p.Old, p.With)
 		return true, cmp.Or(err, artifacts.Erase(tx, p.Old))
-	}), barn.Since(2))
-	reg.Handle(cmdReplaceTableFile, 1, barn.JSONHandler(replaceTableFile), barn.Since(feature.ManagedTables.Version()))
+	}))
+	reg.Handle(cmdReplaceTableFile, 1, barn.JSONHandler(replaceTableFile))
 }
 
 // storeRecord stores a record. A new record is assigned its ID and time.

@@ -132,9 +132,6 @@ func TestRecreatedHerdInheritsNothing(t *testing.T) {
 func TestHerdDeletedByOlderRelease(t *testing.T) {
 	c := inprocess.OneNodeAtVersion(t, 2)
 	output := populateHerd(c)
-	if err := deleteHerd(c, true); !errors.Is(err, errs.Conflict) {
-		t.Errorf("deleting a herd with its runs at state version 2: got %v, want Conflict, because an older replica would keep the runs", err)
-	}
 	if err := deleteHerd(c, false); err != nil || !slices.Contains(keysMentioning(c, "analytics"), "/herdkey/analytics") {
 		t.Fatalf("at state version 2, deleting a herd must succeed and leave the herd key, as the older release does: %v", err)
 	}

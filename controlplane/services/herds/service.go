@@ -44,16 +44,6 @@ type server struct {
 // Put implements HerdService.
 func (s *server) Put(ctx context.Context, req *v1.PutHerdRequest) (*v1.Herd, error) {
 	q := req.GetHerd().GetQuota()
-	if len(q.GetNamed()) > 0 {
-		if err := s.requireStateVersion(ctx, 2, "put herd", "quota.named", "a quota on named resources"); err != nil {
-			return nil, err
-		}
-	}
-	if req.GetHerd().GetStoredQuota() > 0 {
-		if err := s.requireStateVersion(ctx, 3, "put herd", "stored_quota", "a storage quota"); err != nil {
-			return nil, err
-		}
-	}
 	h := identity.Herd{
 		Name: req.GetHerd().GetName(), MilliCPU: q.GetMilliCpu(), Memory: q.GetMemory(), Disk: q.GetDisk(), Named: q.GetNamed(),
 		StorageQuota: req.GetHerd().GetStoredQuota(),
@@ -72,20 +62,6 @@ func (s *server) Put(ctx context.Context, req *v1.PutHerdRequest) (*v1.Herd, err
 		return nil, err
 	}
 	return s.herdToAPI(v, h, stored[h.Name])
-}
-
-// requireStateVersion rejects a request field if the cluster's state version is too low, because a replica of an
-// older release would ignore the field. feature describes the field in the error message.
-func (s *server) requireStateVersion(ctx context.Context, version uint16, op, field, feature string) error {
-	v, err := s.h.Barn.View(ctx, barn.Linearizable)
-	if err != nil {
-		return err
-	}
-	if v.StateVersion() < version {
-		return errs.E(errs.Conflict, op, "the cluster is at state version %d, but %s requires version %d", v.StateVersion(), feature, version).
-			WithField(field).WithHint("upgrade all control nodes first")
-	}
-	return nil
 }
 
 // Get implements HerdService.
@@ -186,11 +162,6 @@ func (s *server) Mask(ctx context.Context, req *v1.HerdMaskRequest) (*v1.Herd, e
 
 // Delete implements HerdService.
 func (s *server) Delete(ctx context.Context, req *v1.DeleteHerdRequest) (*v1.DeleteHerdResponse, error) {
-	if req.GetRuns() {
-		if err := s.requireStateVersion(ctx, 3, "delete herd", "runs", "deleting a herd together with its runs"); err != nil {
-			return nil, err
-		}
-	}
 	if err := s.h.Propose(ctx, identity.CmdHerdDelete, identity.HerdDelete{Name: req.GetName(), Runs: req.GetRuns()}, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}

@@ -63,7 +63,7 @@ func TestPartitionRulesHoldOnUpdateAndForOldClients(t *testing.T) {
 		{MinNodes: 2}:                           "Node count specification invalid",
 	} {
 		q.putSite(partitionWith("guarded", rules))
-		q.putSite(partitionWith("guarded", nil)) // as a client of release 0.4 does
+		q.putSite(partitionWith("guarded", nil)) // without the newer fields
 		q.expectError(q.trySubmit(ada, &v1.JobSpec{Partition: "guarded"}), want)
 		q.expectError(move(), want)
 	}
@@ -301,7 +301,7 @@ func TestEnrolment(t *testing.T) {
 		Accounts: []*v1.JobAccount{{Name: "analytics", Names: &v1.AccountNames{Slurm: "Chem_Lab", Groups: []string{"chem"}}}},
 		Groups:   []*v1.Group{{Name: "render", Gid: 105}},
 	})
-	q.putSite(&v1.Site{Accounts: []*v1.JobAccount{{Name: "analytics", Shares: 2}}}) // as a client of release 0.4 does
+	q.putSite(&v1.Site{Accounts: []*v1.JobAccount{{Name: "analytics", Shares: 2}}}) // without the newer fields
 	q.expectError(q.tryPutSite(&v1.Site{Accounts: []*v1.JobAccount{{Name: "other", Names: &v1.AccountNames{Slurm: "chem_lab"}}}}), "would both have")
 	const kim = 2010
 	member := &v1.EnrolRequest{Name: "kim", Uid: kim, Gid: 100, Gids: []uint32{6, 105, 3000}, Home: "/home/kim", Groups: []*v1.Group{{Name: "render", Gid: 6}, {Name: "chem", Gid: 3000}}}
@@ -385,7 +385,7 @@ func TestEnrolment(t *testing.T) {
 	})
 	q.subtest(t, "puts", func(t *testing.T) {
 		u := &v1.User{Name: "kim", Uid: kim, Gid: 100, Groups: []uint32{6}, Home: "/home/kim", Herds: []string{"analytics"}}
-		q.putSite(&v1.Site{Users: []*v1.User{u}}) // as a client of release 0.4 does
+		q.putSite(&v1.Site{Users: []*v1.User{u}}) // without the newer fields
 		q.expectError(q.trySubmit(kim, &v1.JobSpec{}), "no longer in a group")
 		q.must(enrol(q.jobs, member))
 		if got := fmt.Sprint(q.stored().Users[3].Groups); got != "[6 105 3000]" {

@@ -53,7 +53,7 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 	}
 	qos, accessErr := r.checkAccess(view, p, herd.account)
 	reservation, reservationErr := reservationOf(v, r)
-	inheritsLimit := spec.TimeLimitSeconds == 0 && p.DefaultTimeSeconds == 0 && v.Has(feature.SlurmSites)
+	inheritsLimit := spec.TimeLimitSeconds == 0 && p.DefaultTimeSeconds == 0
 	if err := cmp.Or(accessErr, reservationErr, applyTimeLimit(spec, p, qos.limitingTime()), checkResourceNames(spec)); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 		r.InheritedLimit = spec.TimeLimitSeconds
 	}
 	spec.Qos, r.PartitionQOS = qos.own.GetName(), qos.partition.GetName()
-	applySwitchWait(spec, v.StateVersion())
+	applySwitchWait(spec)
 	if err := r.chooseNodes(v, p, herd.mounts); err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (s *server) sizeForPartition(view *siteView, r *record) error {
 		if hosts, err = s.hosts.get(v, maxAge); err != nil {
 			return err
 		}
-		if err = r.divideAmongNodes(p, reservation, hosts, candidates, v.StateVersion()); err == nil {
+		if err = r.divideAmongNodes(p, reservation, hosts, candidates); err == nil {
 			return cmp.Or(r.checkTaskCount(view), r.checkLimits(herd, qos), s.checkFilters(v, r))
 		}
 	}
@@ -99,12 +99,6 @@ func (r *record) chooseNodes(v barn.View, p *v1.Partition, mounts []*v1.Mount) e
 	r.System, r.Labels = p.System, append(site.NodeLabels(p), r.Spec.Labels...)
 	if p.Subnet != "" {
 		r.Labels = append(r.Labels, scheduler.SubnetSelector+p.Subnet)
-	}
-	if site.NodeFeature(&v1.Site{Partitions: []*v1.Partition{p}, Mounts: mounts}) != "" {
-		r.Labels = append(r.Labels, feature.NodeSiteStorage)
-	}
-	if p.HostProfile != nil {
-		r.Labels = append(r.Labels, feature.NodeHostProfiles)
 	}
 	if p.System == "" {
 		return nil
@@ -130,7 +124,7 @@ func subnetOf(labels []string) string {
 	return ""
 }
 
-func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, all []runs.Host, candidates []string, version uint16) (err error) {
+func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, all []runs.Host, candidates []string) (err error) {
 	z := sizer{spec: withPartitionDefaults(r.Spec, p), partition: p, milliPerCPU: milliPerCPU(p, all)}
 	if candidates != nil { // A label selects them.
 		z.spec = proto.CloneOf(z.spec)
@@ -181,12 +175,9 @@ func (r *record) divideAmongNodes(p *v1.Partition, reservation *v1.Reservation, 
 				WithHint("run `sinfo -N -l` to list the nodes")
 		}
 	}
-	r.Division = nil
 	termsPerNode := len(r.Labels) + len(candidates)
-	if feature.DividedJobs.In(version) {
-		r.Division = z.division(maxLabels / termsPerNode)
-	}
-	if r.Division == nil && feature.SlurmSites.In(version) {
+	r.Division = z.division(maxLabels / termsPerNode)
+	if r.Division == nil {
 		r.Division = z.gathering(maxLabels / termsPerNode)
 	}
 	z.limitTasksByMemory(r.Division)
@@ -286,11 +277,10 @@ func applyTimeLimit(spec *v1.JobSpec, p *v1.Partition, qos *v1.QOS) error {
 // defaultSwitchWait is Slurm's default for max_switch_wait, in seconds.
 const defaultSwitchWait = 300
 
-// applySwitchWait sets the default wait for switches. It removes the request before state version 4, because a control
-// node of an earlier release would drop it.
-func applySwitchWait(spec *v1.JobSpec, version uint16) {
-	if !feature.Switches.In(version) || spec.Switches == 0 {
-		spec.Switches, spec.SwitchWaitSeconds = 0, 0
+// applySwitchWait sets the default wait for switches.
+func applySwitchWait(spec *v1.JobSpec) {
+	if spec.Switches == 0 {
+		spec.SwitchWaitSeconds = 0
 	} else {
 		spec.SwitchWaitSeconds = cmp.Or(spec.SwitchWaitSeconds, defaultSwitchWait)
 	}

@@ -64,7 +64,7 @@ func (s *server) listBriefly(stream grpc.ServerStreamingServer[v1.ListJobsRespon
 			return err
 		}
 	}
-	if !l.req.GetSizeColumns() { // Only older clients ask for the kinds that the cache does not have.
+	if !l.req.GetSizeColumns() { // The cache has only the kinds without sizes.
 		l.emit, l.includeEnded = w.addJob, false
 		if err := l.run(); err != nil {
 			return err

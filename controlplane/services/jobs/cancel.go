@@ -15,8 +15,8 @@ import (
 // another. It omits arrays, because each of them could make the entry arbitrarily expensive.
 func (s *server) CancelMany(ctx context.Context, req *v1.CancelManyJobsRequest) (*v1.CancelManyJobsResponse, error) {
 	v, who, err := s.viewAndCaller(ctx, req.GetCallerUid())
-	if err != nil || !v.Has(feature.BulkCancel) {
-		return &v1.CancelManyJobsResponse{Remaining: req.GetIds()}, err
+	if err != nil {
+		return nil, err
 	}
 	live, _, err := s.briefs.read(ctx, s.h.Barn, v, req.GetIds()...)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/internal/slurm/job"
 )
@@ -23,7 +22,7 @@ type change struct {
 	Signal   slicechan.Signal `json:"signal,omitzero"`
 	Update   *update          `json:"update,omitempty"`
 	Operator bool             `json:"operator,omitempty"`
-	// Releasable marks an operator's hold that the owner may release. It requires feature.SlurmSites.
+	// Releasable marks an operator's hold that the owner may release.
 	Releasable bool `json:"releasable,omitempty"`
 }
 
@@ -41,15 +40,11 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 	if !c.Operator && !r.ownedBy(who.user) {
 		return nil, errs.E(errs.Denied, accessDenied, "job %d belongs to %s", c.ID, r.User).WithHint("ask the job's owner or an operator")
 	}
-	if c.Action == "requeuehold" && !v.Has(feature.RequeueEnded) {
-		return nil, feature.RequeueEnded.Missing("requeuing a job that has ended")
-	}
-	if err := c.checkMaySuspend(v); err != nil {
+	if err := c.checkMaySuspend(); err != nil {
 		return nil, err
 	}
 	if c.Action == "uhold" {
-		c.Releasable = c.Operator && v.Has(feature.SlurmSites)
-		c.Action, c.Operator = "hold", c.Releasable
+		c.Action, c.Releasable = "hold", c.Operator
 	}
 	c.Signal = slicechan.Signal{Number: req.GetSignal(), Script: req.GetToScript(), Steps: req.GetToSteps()}
 	if c.Action == "signal" && (c.Signal.Number == 0 || !c.Signal.Script && !c.Signal.Steps) {

@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -22,11 +21,9 @@ const deadlineJobs barn.Table[uint64] = "/job/deadline/"
 const missedDeadline = "the job can no longer end before its deadline"
 
 // checkDeadline rejects a job that could not meet its deadline even if it started as early as possible.
-func checkDeadline(v barn.View, spec *v1.JobSpec) error {
+func checkDeadline(spec *v1.JobSpec) error {
 	switch {
 	case spec.Deadline == 0:
-	case !v.Has(feature.Deadlines):
-		return feature.Deadlines.Missing("--deadline")
 	case spec.TimeLimitSeconds == 0:
 		return errs.E(errs.Invalid, invalidTimeLimit, "a job with a deadline requires a time limit").WithHint("add --time")
 	case max(time.Now().Unix(), spec.Begin) > spec.Deadline-spec.TimeLimitSeconds:

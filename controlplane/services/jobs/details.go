@@ -99,11 +99,8 @@ func (s *server) RecordStep(ctx context.Context, req *v1.RecordStepRequest) (*v1
 	if !r.ownedBy(who.user) {
 		return nil, errs.E(errs.Denied, "", "job %d belongs to %s", req.GetId(), r.User)
 	}
-	if req.GetStep().GetUsage().GetGpus() != nil { // older replicas would drop the field
+	if req.GetStep().GetUsage().GetGpus() != nil {
 		return nil, errs.E(errs.Invalid, "", "GPU usage is recorded for jobs, not for steps").WithField("step.usage.gpus")
-	}
-	if !v.Has(feature.AttemptDetails) { // older replicas would drop the fields
-		req.Step.Memory, req.Step.Gpus = 0, 0
 	}
 	return &v1.RecordStepResponse{}, s.h.ProposeAs(ctx, who.principal, cmdStep, stepReport{r.ID, req.GetId(), req.GetStep()}, req.GetRequestId(), nil)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // Enrol implements JobService. It ignores a node that is not a submit host, and writes nothing for a user who is up to
@@ -69,9 +68,6 @@ func groupNames(groups []*v1.Group) string {
 }
 
 func needsReport(v barn.View, node string, uid uint32) (bool, error) {
-	if !v.Has(feature.SlurmSites) {
-		return false, nil
-	}
 	if submitHost, err := isSubmitHost(v, node); err != nil || !submitHost {
 		return false, err
 	}

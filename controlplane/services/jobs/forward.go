@@ -27,7 +27,7 @@ func addSlurmSettings(v barn.View, out *v1.ListPartitionsResponse) (err error) {
 }
 
 // checkNotForwarded rejects a new job that belongs in Slurm. The commands forward such a job themselves, so it comes from
-// the API, or from a command of an earlier release.
+// the API.
 func checkNotForwarded(v *siteView, spec *v1.JobSpec) error {
 	settings, err := site.SlurmSettings(v)
 	if err != nil || settings.GetForwardTo() == "" {

@@ -41,10 +41,10 @@ const (
 func registerLedger(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdPack, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, p packRequest) (any, error) {
 		return nil, p.apply(tx, m, control)
-	}), barn.Since(2), barn.Unaudited())
-	reg.Handle(cmdPackSlices, 1, barn.JSONHandler(packSlices), barn.Since(3), barn.Unaudited())
-	reg.Handle(cmdExpire, 1, barn.JSONHandler(expire), barn.Since(2))
-	reg.Handle(cmdStep, 1, barn.JSONHandler(putStep), barn.Since(2), barn.Unaudited())
+	}), barn.Unaudited())
+	reg.Handle(cmdPackSlices, 1, barn.JSONHandler(packSlices), barn.Unaudited())
+	reg.Handle(cmdExpire, 1, barn.JSONHandler(expire))
+	reg.Handle(cmdStep, 1, barn.JSONHandler(putStep), barn.Unaudited())
 }
 
 // packRequest is the payload of cmdPack and cmdPackSlices. The leader compresses the block before proposing it, so

@@ -288,8 +288,7 @@ func (l *listing) add(row *v1.Job) error {
 	return l.emit(row)
 }
 
-// hideFormerChoices keeps the released form of Slurm 22.05, in which an ended job has only one partition. The server
-// does so, because the commands of earlier releases print whatever they get.
+// hideFormerChoices keeps the released form of Slurm 22.05, in which an ended job has only one partition.
 func (l *listing) hideFormerChoices(row *v1.Job) error {
 	if row.Ended == nil || len(row.Partitions) == 0 {
 		return nil

@@ -14,7 +14,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -65,7 +64,7 @@ func (s *server) sizeJob(v *siteView, r *record) error {
 		return err
 	}
 	r.Spec.Partition = c.Partitions[0]
-	if len(c.Partitions) > 1 && v.Has(feature.PartitionChoices) {
+	if len(c.Partitions) > 1 {
 		r.Choices = c
 	}
 	return s.sizeForPartition(v, r)
@@ -173,7 +172,7 @@ func (s *server) runMoveLoop(ctx context.Context) error {
 func (s *server) moveCandidates(v *siteView) (waiting []*record, err error) {
 	var limited []*record
 	limitedShapes := map[string]bool{} // The scheduler has not seen the jobs in a shape's backlog.
-	movesElements := func(r *record) bool { return r.isArray() && r.Waiting > 0 && v.Has(feature.ArrayElements) }
+	movesElements := func(r *record) bool { return r.isArray() && r.Waiting > 0 }
 	eachErr := movableJobs.Each(v, "", func(id uint64) bool {
 		var r *record
 		if r, err = find(v, id); err != nil || r.HoldReason != "" || r.BlockedReason != "" || r.Ran && !movesElements(r) {
@@ -219,7 +218,7 @@ func (s *server) planMoves(v *siteView) (moves []relocation, err error) {
 	}
 	free := freeCapacity{nodes, partitions, map[string]scheduler.Resources{}}
 	for _, r := range waiting {
-		if r.Ran || len(r.Variants) > 0 && v.Has(feature.SlurmSites) {
+		if r.Ran || len(r.Variants) > 0 {
 			elements, err := s.planElementMoves(v, free, r)
 			if err != nil {
 				return nil, err
@@ -251,12 +250,10 @@ func (s *server) planElementMoves(v *siteView, free freeCapacity, r *record) (mo
 		if !r.isMovable(t) {
 			return true
 		}
-		element, move, choices := r.forIndex(t.Index), relocation{From: r.Spec, Tasks: []uint64{t.ID}}, r.Choices
-		if v.Has(feature.SlurmSites) {
-			move.Elements, choices = element.Spec, element.Choices
-		}
+		element := r.forIndex(t.Index)
+		move := relocation{From: r.Spec, Tasks: []uint64{t.ID}, Elements: element.Spec}
 		var fits bool
-		if move.To, fits = s.reserveAnywhere(v, free, element, choices); move.To != nil {
+		if move.To, fits = s.reserveAnywhere(v, free, element, element.Choices); move.To != nil {
 			moves = addRelocation(moves, move)
 		}
 		starts--

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 )
@@ -14,9 +13,9 @@ import (
 func TestGPUsOfPipelines(t *testing.T) {
 	q := newJobQueue(t)
 	started := make(chan *v1.SliceAssignment, 16)
-	for name, gpus := range map[string][]string{"old": {"v100"}, "w2": {"h100", "a100"}} {
+	for name, gpus := range map[string][]string{"w2": {"h100", "a100"}} {
 		w := q.Cluster.Worker(name, inprocess.NewLiveSet())
-		w.Capacity.MilliCpu, w.Jobs, w.GPUs, w.OldGPUs = 1800, true, gpus, name == "old"
+		w.Capacity.MilliCpu, w.Jobs, w.GPUs = 1800, true, gpus
 		w.Work = func(ctx context.Context, as *v1.SliceAssignment) inprocess.Exit {
 			started <- as
 			<-ctx.Done()
@@ -81,13 +80,6 @@ func TestGPUsOfPipelines(t *testing.T) {
 		q.waitState(job, "PENDING Resources")
 		q.cancelRun(first)
 		expectStartOnGPU(jobRun, 1)
-	})
-	q.pipelineSubtest(t, "a node of the previous release gets no GPU slices", func(t *testing.T) {
-		run := submit("v100")
-		q.waitRunState(run, "pending", "fits on none")
-		if e := q.explainRun(run); !slices.ContainsFunc(e.Reasons, func(r *v1.PlacementReason) bool { return r.Node == "old" && r.Wanted == feature.NodePipelineGPUs }) {
-			t.Errorf("unexpected explanation %v", e)
-		}
 	})
 	q.pipelineSubtest(t, "the quota of the herd", func(*testing.T) {
 		q.PutHerd("analytics", &v1.Resources{Named: map[string]int64{"gpu": 1}})

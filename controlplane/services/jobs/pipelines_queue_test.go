@@ -1,7 +1,6 @@
 package jobs_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -12,7 +11,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
-	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
@@ -261,27 +259,6 @@ func TestRunningPipelinesCountForFairShare(t *testing.T) {
 	q.cancelRun(adaRun.Id)
 	q.waitState(bobJob, "RUNNING")
 	q.waitRunState(again.Id, "pending", "fits on none")
-}
-
-// At state version 2, a pipeline cannot have scheduling options (RunTerms). A replica of that version would drop the
-// options, and would not account for the pipeline's usage.
-func TestPipelinesHaveNoTermsAtStateVersion2(t *testing.T) {
-	c := inprocess.New(t)
-	n1 := c.NewNode("n1", nil, "")
-	n1.Config.StateVersion = 2
-	c.StartNode(n1)
-	q := &jobQueue{Cluster: c}
-	q.must(inprocess.ErrOf(c.SendBootstrap(n1, "bootstrap-1")))
-	c.PutHerd("analytics", &v1.Resources{})
-	w1 := c.Worker("w1", inprocess.NewLiveSet())
-	w1.Work = q.pipelineWork
-	w1.Start()
-	q.expectPipelineRejected("require state version 3", q.pipelineRequest(succeeds, 200, &v1.RunTerms{Nice: 1}))
-	q.expectPipelineRejected("requires state version 3", q.Request(inprocess.SlicesPlan(1, plan.Requires{GPUs: 1}, plan.Affinity{})))
-	q.WaitSucceeded(q.submitPipeline(succeeds, 200, &v1.RunTerms{}))
-	if state := c.Snapshot(); !bytes.Contains(state, []byte(model.SpecPrefix)) || bytes.Contains(state, []byte("/job/")) {
-		t.Error("the state does not contain the run, or contains a usage record for it")
-	}
 }
 
 func TestDependenciesOfPipelines(t *testing.T) {

@@ -189,12 +189,6 @@ func TestSuspensionAndDeadlines(t *testing.T) {
 	q.waitState(first, "RUNNING+")
 }
 
-func TestPoliciesNeedStateVersion4(t *testing.T) {
-	testenv.Needs(t, testenv.Time)
-	q := &jobQueue{Cluster: inprocess.OneNodeAtVersion(t, 3)}
-	q.expectError(q.tryPutSite(&v1.Site{Budgets: []*v1.Budget{{Name: "analytics"}}}), "state version 4")
-}
-
 func (q *jobQueue) mustUpdate(uid uint32, id uint64, indexes string, u *v1.JobUpdate) {
 	q.T.Helper()
 	q.must(inprocess.ErrOf(q.jobs.Change(q.Context(), &v1.ChangeJobRequest{CallerUid: uid, Action: "update", Id: id, Indexes: indexes, Update: u})))

@@ -1,7 +1,6 @@
 package jobs_test
 
 import (
-	"errors"
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -24,7 +23,6 @@ func TestHostProfileIsValidated(t *testing.T) {
 		q.expectError(put(&v1.HostProfile{Sockets: []string{socket}}), "overlaps a directory")
 	}
 	q.must(put(&v1.HostProfile{Devices: []string{"/dev/cxi*"}, Sockets: []string{"/var/run/munge", "/dev/log"}}))
-	q.expectRejected(feature.NodeHostProfiles, &v1.JobSpec{Partition: "mpi"}) // The worker is of an earlier release.
 }
 
 func TestKerberosNeedsItsDaemon(t *testing.T) {
@@ -37,15 +35,7 @@ func TestKerberosNeedsItsDaemon(t *testing.T) {
 		q.WaitReady("w1")
 	}
 	mount := &v1.Site{Mounts: []*v1.Mount{{Name: "home", Path: "/home", Nfs: "filer:/home", NfsOptions: "sec=krb5p"}}}
-	q.putSite(mount) // A host of release 0.4 may have the daemon.
-	restart(feature.NodeOutages)
-	q.Eventually("the mount to be rejected", func() error {
-		if q.tryPutSite(mount) == nil {
-			return errors.New("it is accepted")
-		}
-		return nil
-	})
 	q.expectError(q.tryPutSite(mount), "sec=krb5p needs rpc.gssd, which no node runs")
-	restart(feature.NodeOutages, feature.NodeKerberos)
+	restart(feature.NodeKerberos)
 	q.Eventually("the mount to be accepted", func() error { return q.tryPutSite(mount) })
 }

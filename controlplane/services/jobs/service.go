@@ -32,7 +32,6 @@ import (
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/controlplane/services/site/filter"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -91,21 +90,21 @@ func Service() service.Definition {
 
 func register(reg *barn.Registry, control lifecycle.Control) {
 	registerLedger(reg, control)
-	reg.Handle(cmdSubmit, 1, new(sealCheck).submit, barn.Since(2))
-	reg.Handle(cmdEnter, 1, barn.JSONHandler(recordAccess), barn.Since(2))
+	reg.Handle(cmdSubmit, 1, new(sealCheck).submit)
+	reg.Handle(cmdEnter, 1, barn.JSONHandler(recordAccess))
 	reg.Handle(cmdChange, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, c change) (any, error) {
 		return nil, c.apply(tx, m, control)
-	}), barn.Since(2))
+	}))
 	reg.Handle(cmdCancel, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
 		return nil, cancelAll(tx, m, control, ids)
-	}), barn.Since(4))
+	}))
 	reg.Handle(cmdDeadline, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
 		return nil, cancelOverdue(tx, m, control, ids)
-	}), barn.Since(4), barn.Unaudited())
-	reg.Handle(cmdMove, 1, barn.JSONHandler(applyMoves), barn.Since(3), barn.Unaudited())
+	}), barn.Unaudited())
+	reg.Handle(cmdMove, 1, barn.JSONHandler(applyMoves), barn.Unaudited())
 	reg.Handle(cmdBegin, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
 		return nil, wake(tx, m.Time, ids)
-	}), barn.Since(2), barn.Unaudited())
+	}), barn.Unaudited())
 }
 
 type server struct {
@@ -181,9 +180,6 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 	if err := applySitePolicy(v, out, service.CallerOf(ctx).Node(), partitions); err != nil {
 		return nil, err
 	}
-	if err := checkAgentSupports(v, service.CallerOf(ctx).Node(), out); err != nil {
-		return nil, err
-	}
 	groups, groupErr := site.GroupsOf(v, u)
 	attempt, err := lifecycle.AttemptOf(v, run.ID)
 	if out.Groups, err = groups, cmp.Or(partitionErr, groupErr, err); err != nil {
@@ -196,22 +192,6 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 	}
 	out.Addresses, out.Share = attempt.Addresses, int32(slices.IndexFunc(run.Slices, func(s model.SliceSpec) bool { return s.Name == slice.Name }))
 	return out, cmp.Or(taskErr, mountErr, clusterErr, scriptErr, settingsErr, proto.Unmarshal(script, out.Script))
-}
-
-// checkAgentSupports keeps an old agent from ignoring a setting that was added after the job was submitted.
-func checkAgentSupports(v barn.View, node string, l *v1.JobLaunch) error {
-	needs, setting := feature.NodeSiteStorage, site.NodeFeature(&v1.Site{Partitions: []*v1.Partition{{Subnet: l.Subnet}}, Mounts: l.Mounts})
-	if l.HostProfile != nil { // This feature is newer, so it implies the other.
-		needs, setting = feature.NodeHostProfiles, "a partition's host profile"
-	}
-	if setting == "" {
-		return nil
-	}
-	ns, _, err := barn.Get[model.NodeState](v, model.NodePrefix+node)
-	if err == nil && !ns.Has(needs) {
-		return errs.E(errs.Invalid, "", "the release of node %s does not support %s", node, setting).WithHint("upgrade the node, or submit the job again")
-	}
-	return err
 }
 
 func versionOf(v barn.View, system, digest string) (*v1.SystemVersion, error) {

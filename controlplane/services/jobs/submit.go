@@ -41,7 +41,7 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 		return nil, err
 	}
 	notice, rewriteErr := s.rewriteRequest(v, who.user, req)
-	out := &v1.SubmitJobResponse{SwitchesApply: req.GetSpec().GetSwitches() > 0 && v.Has(feature.Switches)}
+	out := &v1.SubmitJobResponse{SwitchesApply: req.GetSpec().GetSwitches() > 0}
 	payload, sizeNotice, err := s.prepare(readSite(v), who, service.CallerOf(ctx).String(), req)
 	out.Notice = joinNotices(notice, sizeNotice)
 	if err = cmp.Or(rewriteErr, err); err != nil || req.GetDryRun() {
@@ -141,13 +141,7 @@ func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, er
 		return nil, err
 	}
 	applyRequeuePolicy(spec, policy)
-	// Ignore Overcommit before state version 3, because a control node that runs an earlier release would drop the
-	// field. The job then gets CPUs for all its tasks.
-	spec.Overcommit = spec.Overcommit && v.Has(feature.Overcommit)
-	r = &record{User: u.Name, UID: u.Uid, Spec: spec}
-	if v.Has(feature.SlurmSites) {
-		r.SubmitHost = who.node
-	}
+	r = &record{User: u.Name, UID: u.Uid, Spec: spec, SubmitHost: who.node}
 	if r.Remaining, err = job.ParseIndexes(cmp.Or(spec.Array, "0")); err != nil {
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithField("array")
 	}
@@ -163,7 +157,7 @@ func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, er
 	if err := s.sizeJob(v, r); err != nil {
 		return nil, err
 	}
-	return r, cmp.Or(r.checkUserLimits(u.Limits), checkDeadline(v.View, spec))
+	return r, cmp.Or(r.checkUserLimits(u.Limits), checkDeadline(spec))
 }
 
 // checkUserLimits rejects a job that by itself exceeds the resource limits of its user.
@@ -195,9 +189,6 @@ func checkDependencies(v barn.View, who caller, spec *v1.JobSpec) error {
 	hasAfterCorr := false
 	for _, d := range spec.Dependencies {
 		if d.Run != "" {
-			if !v.Has(feature.QueuedPipelines) {
-				return feature.QueuedPipelines.Missing("waiting for a pipeline")
-			}
 			if _, err := admission.RunDependencyProgress(v, spec.Herd, d); err != nil {
 				return err
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -19,13 +18,11 @@ func (t task) isSuspended() bool { return t.State == job.Running && t.Suspension
 
 // checkMaySuspend validates the actions suspend and resume. A user could otherwise keep memory and GPUs for free, beyond
 // the time limit.
-func (c change) checkMaySuspend(v barn.View) error {
+func (c change) checkMaySuspend() error {
 	switch {
 	case c.Action != "suspend" && c.Action != "resume":
 	case !c.Operator:
 		return errs.E(errs.Denied, accessDenied, "only an operator can %s a job", c.Action).WithHint("ask an operator, or send STOP and CONT with `scancel --full --signal`")
-	case !v.Has(feature.Suspension):
-		return feature.Suspension.Missing("suspending a job")
 	}
 	return nil
 }

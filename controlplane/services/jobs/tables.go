@@ -73,7 +73,7 @@ type record struct {
 	// SubmitHost is the node from which the job was submitted. It is recorded from state version 5 on.
 	SubmitHost string `json:"submit_host,omitempty"`
 	// InheritedLimit is the maximum time that the job has taken for want of a limit and a default. While that is its limit,
-	// it follows the partition. It requires feature.SlurmSites.
+	// it follows the partition.
 	InheritedLimit int64 `json:"inherited_limit,omitempty"`
 	// queuedIn is the job's current partition while an update is being sized. It is not stored.
 	queuedIn string

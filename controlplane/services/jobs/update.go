@@ -42,12 +42,8 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, c change, u *
 		return nil, errs.E(errs.Invalid, "", "the update is empty").WithField("update").WithHint("set the fields to change")
 	case r.finished():
 		return nil, errJobEnded(c.ID)
-	case !v.Has(feature.Switches) && u.Switches != nil:
-		return nil, feature.Switches.Missing("an update of Switches")
 	case !c.coversWholeJob(r):
 		return s.prepareElements(v, who, r, c, u)
-	case !v.Has(feature.JobUpdates) && (u.Dependencies != nil || u.Begin != nil || u.Herd != nil):
-		return nil, feature.JobUpdates.Missing("this update")
 	}
 	out, err := s.updateSpec(v, who, r, u, r.hasStarted())
 	for i := 0; err == nil && i < len(r.Variants); i++ {
@@ -90,7 +86,7 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 			return nil, err
 		}
 	}
-	if v.Has(feature.JobUpdates) && (who.user == nil || started) {
+	if who.user == nil || started {
 		out.Limit = u.TimeLimitSeconds
 	} else {
 		resized = setIfPresent(&spec.TimeLimitSeconds, u.TimeLimitSeconds) || resized
@@ -104,13 +100,13 @@ func (s *server) updateSpec(v barn.View, who caller, r *record, u *v1.JobUpdate,
 		spec.Partition = strings.Join(r.Choices.Partitions, ",")
 	}
 	// In an update, and in a job that stays in its partition, 0 means no limit. Sizing would read it as the default.
-	if v.Has(feature.UnlimitedTime) && (u.TimeLimitSeconds != nil || spec.Partition == r.Spec.Partition) {
+	if u.TimeLimitSeconds != nil || spec.Partition == r.Spec.Partition {
 		spec.TimeLimitSeconds = cmp.Or(spec.TimeLimitSeconds, plain.Unlimited)
 	}
 	if u.TimeLimitSeconds == nil && r.InheritedLimit != 0 && r.InheritedLimit == spec.TimeLimitSeconds {
 		spec.TimeLimitSeconds = 0
 	}
-	out.ResetLimits = v.Has(feature.ArrayElements) && u.TimeLimitSeconds != nil && out.Limit == nil
+	out.ResetLimits = u.TimeLimitSeconds != nil && out.Limit == nil
 	unsized := func(spec *v1.JobSpec) *record {
 		return &record{User: r.User, UID: r.UID, SubmitHost: r.SubmitHost, queuedIn: r.Spec.Partition, Spec: spec}
 	}

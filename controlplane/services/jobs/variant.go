@@ -103,7 +103,7 @@ func (s *server) prepareVariants(v barn.View, who caller, r *record, indexes job
 			sized.Choices = &partitionChoices{sized.Choices.Partitions, *after.Limit}
 		}
 		// The leader moves only the elements of an array that has choices. A started variant comes from moveElements.
-		canMove := r.Choices != nil && v.Has(feature.SlurmSites) || started && before != r
+		canMove := r.Choices != nil || started && before != r
 		if sized.Choices != nil && !canMove {
 			return nil, errs.E(errs.Unimplemented, "", "individual elements of an array cannot have several partitions").WithHint("restrict job %d to one partition first", r.ID)
 		}
@@ -127,10 +127,8 @@ func (s *server) prepareElements(v barn.View, who caller, r *record, c change, u
 		return nil, errs.E(errs.Unimplemented, "", "all elements of an array must have the same account and throttle").WithHint("specify the whole array, %d", r.ID)
 	case u.Dependencies.GetSingleton() || slices.ContainsFunc(u.Dependencies.GetList(), isAfterCorresponding):
 		return nil, errs.E(errs.Unimplemented, "", "singleton and aftercorr apply only to a whole array").WithHint("specify the whole array, %d, or use afterok", r.ID)
-	case v.Has(feature.JobUpdates) && len(tasks) == affected.Count() && proto.Equal(u, &v1.JobUpdate{TimeLimitSeconds: u.TimeLimitSeconds}):
+	case len(tasks) == affected.Count() && proto.Equal(u, &v1.JobUpdate{TimeLimitSeconds: u.TimeLimitSeconds}):
 		return out, nil
-	case !v.Has(feature.ArrayElements):
-		return nil, feature.ArrayElements.Missing("this update of individual elements of an array")
 	}
 	var running job.Indexes
 	for _, t := range tasks {

@@ -69,20 +69,20 @@ func Service() service.Definition {
 }
 
 func register(reg *barn.Registry, control lifecycle.Control) {
-	since, c := barn.Since(2), commands{control}
-	reg.Handle(cmdPutProvider, 1, barn.JSONHandler(c.putProvider), since)
-	reg.Handle(cmdPutWithOptions, 1, barn.JSONHandler(c.putProvider), barn.Since(3))
-	reg.Handle(cmdDeleteProvider, 1, barn.JSONHandler(c.deleteProvider), since)
-	reg.Handle(cmdStart, 1, barn.JSONHandler(startProgram), since)
-	reg.Handle(cmdStop, 1, barn.JSONHandler(c.stopProgram), since)
-	reg.Handle(cmdAsk, 1, barn.JSONHandler(recordConnectAttempt), since, barn.Unaudited())
-	reg.Handle(cmdFollow, 1, barn.JSONHandler(applyObservation), since, barn.Unaudited())
-	reg.Handle(cmdStore, 1, barn.JSONHandler(storeAnswers), since, barn.Unaudited())
-	reg.Handle(cmdDrop, 1, barn.JSONHandler(dropAnswers), since, barn.Unaudited())
-	reg.Handle(cmdHold, 1, barn.JSONHandler(holdBudget), since, barn.Unaudited())
-	reg.Handle(cmdCloseLedgers, 1, barn.JSONHandler(closeLedgers), since, barn.Unaudited())
-	reg.Handle(cmdAllow, 1, barn.JSONHandler(holdAllowance), barn.Since(3), barn.Unaudited())
-	reg.Handle(cmdCloseAllowances, 1, barn.JSONHandler(closeAllowances), barn.Since(3), barn.Unaudited())
+	c := commands{control}
+	reg.Handle(cmdPutProvider, 1, barn.JSONHandler(c.putProvider))
+	reg.Handle(cmdPutWithOptions, 1, barn.JSONHandler(c.putProvider))
+	reg.Handle(cmdDeleteProvider, 1, barn.JSONHandler(c.deleteProvider))
+	reg.Handle(cmdStart, 1, barn.JSONHandler(startProgram))
+	reg.Handle(cmdStop, 1, barn.JSONHandler(c.stopProgram))
+	reg.Handle(cmdAsk, 1, barn.JSONHandler(recordConnectAttempt), barn.Unaudited())
+	reg.Handle(cmdFollow, 1, barn.JSONHandler(applyObservation), barn.Unaudited())
+	reg.Handle(cmdStore, 1, barn.JSONHandler(storeAnswers), barn.Unaudited())
+	reg.Handle(cmdDrop, 1, barn.JSONHandler(dropAnswers), barn.Unaudited())
+	reg.Handle(cmdHold, 1, barn.JSONHandler(holdBudget), barn.Unaudited())
+	reg.Handle(cmdCloseLedgers, 1, barn.JSONHandler(closeLedgers), barn.Unaudited())
+	reg.Handle(cmdAllow, 1, barn.JSONHandler(holdAllowance), barn.Unaudited())
+	reg.Handle(cmdCloseAllowances, 1, barn.JSONHandler(closeAllowances), barn.Unaudited())
 }
 
 // commands holds the command handlers that need to cancel jobs.

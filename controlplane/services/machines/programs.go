@@ -32,9 +32,9 @@ func (p program) message() *v1.BootProgram {
 }
 
 func registerPrograms(reg *barn.Registry) {
-	reg.Handle(cmdAllow, 1, barn.JSONHandler(allow), barn.Since(3))
-	reg.Handle(cmdForbid, 1, barn.JSONHandler(forbid), barn.Since(3))
-	reg.Handle(cmdRevoke, 1, barn.JSONHandler(revoke), barn.Since(4))
+	reg.Handle(cmdAllow, 1, barn.JSONHandler(allow))
+	reg.Handle(cmdForbid, 1, barn.JSONHandler(forbid))
+	reg.Handle(cmdRevoke, 1, barn.JSONHandler(revoke))
 }
 
 func allow(tx *barn.Tx, _ barn.Meta, p program) (any, error) {

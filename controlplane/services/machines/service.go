@@ -89,7 +89,7 @@ func (m *server) List(ctx context.Context, _ *v1.ListMachinesRequest) (*v1.ListM
 	}
 	now := time.Now()
 	pending := m.pending.find("", now)
-	stored, err := identity.Pending(v, now) // written by a control node of release 0.1, or during an admission
+	stored, err := identity.Pending(v, now) // stored by release 0.1, or during an admission
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // Service defines NodeService.
@@ -70,12 +69,8 @@ func (s *server) checkSafeToRestart(ctx context.Context, name string) error {
 
 // Remove implements NodeService.
 func (s *server) Remove(ctx context.Context, req *v1.RemoveNodeRequest) (*v1.RemoveNodeResponse, error) {
-	v, err := s.h.Barn.View(ctx, barn.Stale)
-	if err != nil {
-		return nil, err
-	}
 	p := identity.NodeRemove{Name: req.GetName()}
-	if s.h.LostKeys != nil && v.Has(feature.Recovery) {
+	if s.h.LostKeys != nil {
 		p.LostKeys = s.h.LostKeys(p.Name)
 	}
 	var removed identity.Node

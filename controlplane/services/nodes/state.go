@@ -102,12 +102,8 @@ func (s *server) Upgrade(ctx context.Context, req *v1.UpgradeNodeRequest) (*v1.U
 // Label implements NodeService.
 func (s *server) Label(ctx context.Context, req *v1.LabelNodeRequest) (*v1.Node, error) {
 	const op = "label node"
-	state, err := s.h.Barn.View(ctx, barn.Stale)
-	if err != nil {
-		return nil, err
-	}
 	for k, v := range req.Set {
-		if err := model.CheckLabelSyntax(k, v, state.StateVersion()); err != nil {
+		if err := model.CheckLabelSyntax(k, v); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
 		if _, _, ok := model.ResourceLabel(k, v); !ok && strings.HasPrefix(k, model.LabelResource) {

@@ -66,8 +66,7 @@ func (s *server) checkTokenUsable(ctx context.Context, op, node, role string) er
 // trusts. runink.formerca is added if the node first used a different root, because the node identifies its disk by
 // that first root.
 //
-// If a node has never reported the root that it booted with, it runs release 0.1, which supports a single root and
-// rejects unknown arguments. During a root rotation, that node is given only the old root.
+// A node that has not yet reported the root that it booted with is given only the old root during a rotation.
 func rootCAArgs(nodes []identity.Node, name string, roots []*x509.Certificate) []string {
 	current := pki.CertFingerprint(roots[0])
 	i := slices.IndexFunc(nodes, func(n identity.Node) bool { return n.Name == name })

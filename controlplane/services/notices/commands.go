@@ -35,13 +35,13 @@ type Hooks struct {
 
 // Register adds the package's commands to a registry.
 func Register(reg *barn.Registry, h Hooks) {
-	reg.Handle(CmdPut, 1, barn.JSONAction(h.put), barn.Since(2))
-	reg.Handle(CmdDelete, 1, barn.JSONAction(remove), barn.Since(2))
-	reg.Handle(CmdDelivered, 1, barn.JSONAction(markDelivered), barn.Since(2), barn.Unaudited())
-	reg.Handle(CmdDrop, 1, barn.JSONAction(dropNotification), barn.Since(2))
-	reg.Handle(CmdMail, 1, barn.JSONAction(h.putMail), barn.Since(2))
-	reg.Handle(CmdEmailSent, 1, barn.JSONAction(markEmailSent), barn.Since(3), barn.Unaudited())
-	reg.Handle(CmdConditions, 1, barn.JSONAction(applyConditions), barn.Since(2), barn.Unaudited())
+	reg.Handle(CmdPut, 1, barn.JSONAction(h.put))
+	reg.Handle(CmdDelete, 1, barn.JSONAction(remove))
+	reg.Handle(CmdDelivered, 1, barn.JSONAction(markDelivered), barn.Unaudited())
+	reg.Handle(CmdDrop, 1, barn.JSONAction(dropNotification))
+	reg.Handle(CmdMail, 1, barn.JSONAction(h.putMail))
+	reg.Handle(CmdEmailSent, 1, barn.JSONAction(markEmailSent), barn.Unaudited())
+	reg.Handle(CmdConditions, 1, barn.JSONAction(applyConditions), barn.Unaudited())
 }
 
 // change is the payload of CmdDelete, CmdDelivered and CmdDrop.

@@ -18,7 +18,6 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/trust/authorities"
 )
@@ -68,11 +67,7 @@ func (s *server) checkClusterEvent(ctx context.Context) error {
 	if service.CallerOf(ctx).Role != service.Operator {
 		return errs.E(errs.Denied, "configure notifications", "only operators may select the cluster event").WithField("on").WithHint("omit that event")
 	}
-	v, err := s.m.view(ctx)
-	if err == nil && !v.Has(feature.ClusterNotices) {
-		return feature.ClusterNotices.Missing("the cluster event")
-	}
-	return err
+	return nil
 }
 
 // List implements NoticeService.

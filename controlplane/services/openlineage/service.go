@@ -46,9 +46,9 @@ func Service() service.Definition {
 			return &server{host: h, runs: r, parseSlots: bounded.NewSlots(maxConcurrentEvents, maxConcurrentEventsPerHerd)}
 		},
 		Commands: func(reg *barn.Registry) {
-			reg.Handle(cmdPost, 1, barn.JSONHandler(applyPost), barn.Since(2), barn.Unaudited())
-			reg.Handle(cmdSet, 1, barn.JSONHandler(setEndpoint), barn.Since(2))
-			reg.Handle(cmdSent, 1, barn.JSONHandler(recordProgress), barn.Since(2), barn.Unaudited())
+			reg.Handle(cmdPost, 1, barn.JSONHandler(applyPost), barn.Unaudited())
+			reg.Handle(cmdSet, 1, barn.JSONHandler(setEndpoint))
+			reg.Handle(cmdSent, 1, barn.JSONHandler(recordProgress), barn.Unaudited())
 		},
 		HerdInUse: func(tx *barn.Tx, herd string) []string {
 			if _, ok := tx.Get(string(endpoints) + herd); ok {

@@ -25,8 +25,8 @@ func parallelPlan(copies int) *plan.Plan {
 	return p
 }
 
-// The slices on each node run in one process, which reserves their resources and links to the other processes. A
-// node of the previous release gets none of them. The output has the parts of the copies in order.
+// The slices on each node run in one process, which reserves their resources and links to the other processes. The
+// output has the parts of the copies in order.
 func TestSlicesShareProcesses(t *testing.T) {
 	t.Parallel()
 	const copies = 7
@@ -36,9 +36,8 @@ func TestSlicesShareProcesses(t *testing.T) {
 	var mu sync.Mutex
 	assigned := map[string]*v1.SliceAssignment{} // by node
 	live := inprocess.NewLiveSet()
-	for _, name := range []string{"old", "w1", "w2"} {
+	for _, name := range []string{"w1", "w2"} {
 		w := c.Worker(name, live)
-		w.NoLinks = name == "old"
 		w.Work = func(_ context.Context, as *v1.SliceAssignment) inprocess.Exit {
 			mu.Lock()
 			defer mu.Unlock()
@@ -61,7 +60,7 @@ func TestSlicesShareProcesses(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	a, b := assigned["w1"], assigned["w2"]
-	if assigned["old"] != nil || len(a.GetMembers())+len(b.GetMembers()) != 1+copies || len(run.Regions[0].Slices) != 2 {
+	if len(a.GetMembers())+len(b.GetMembers()) != 1+copies || len(run.Regions[0].Slices) != 2 {
 		t.Fatalf("want all slices in one process on each of w1 and w2, got %v and %v", assigned, run.Regions)
 	}
 	for _, as := range assigned {

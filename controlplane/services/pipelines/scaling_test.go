@@ -12,7 +12,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/plan"
@@ -181,11 +180,11 @@ func TestResizedRunStaysOneSlice(t *testing.T) {
 		memory   int64
 		reason   string
 	}{
-		"unsplittable":    {resize: &v1.Resize{InputBytes: 256 * mib, Unsplittable: "a step keeps state"}, memory: 320 * mib, reason: "a step keeps state"},
-		"old agents":      {tune: func(a *inprocess.Agent) { a.Workers = a.Name == "w1" }, memory: 512 * mib, reason: "fewer than two nodes"},
-		"no WireGuard":    {tune: func(a *inprocess.Agent) { a.NotEnforced = []string{nodecfg.NoWireGuardPrefix} }, memory: 512 * mib, reason: "fewer than two nodes"},
-		"explicit memory": {requires: plan.Requires{Memory: 100 * mib, Labels: []string{"node=w2"}}, memory: 100 * mib, reason: "fewer than two nodes"},
-		"small quota":     {resize: &v1.Resize{InputBytes: 1 << 40, Unsplittable: "x"}, quota: &v1.Resources{Memory: 256 * mib}, memory: 128 * mib, reason: "x"},
+		"unsplittable":     {resize: &v1.Resize{InputBytes: 256 * mib, Unsplittable: "a step keeps state"}, memory: 320 * mib, reason: "a step keeps state"},
+		"one capable node": {tune: func(a *inprocess.Agent) { a.Workers = a.Name == "w1" }, memory: 512 * mib, reason: "fewer than two nodes"},
+		"no WireGuard":     {tune: func(a *inprocess.Agent) { a.NotEnforced = []string{nodecfg.NoWireGuardPrefix} }, memory: 512 * mib, reason: "fewer than two nodes"},
+		"explicit memory":  {requires: plan.Requires{Memory: 100 * mib, Labels: []string{"node=w2"}}, memory: 100 * mib, reason: "fewer than two nodes"},
+		"small quota":      {resize: &v1.Resize{InputBytes: 1 << 40, Unsplittable: "x"}, quota: &v1.Resources{Memory: 256 * mib}, memory: 128 * mib, reason: "x"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := inprocess.OneNode(t)
@@ -276,17 +275,6 @@ func TestWorkersSurviveAnElection(t *testing.T) {
 	if run = s.awaitWorkers(run, 2); run.Regions[0].Epoch != 2 || run.Regions[1].Epoch != 1 {
 		t.Errorf("regions = %v, want no restarts", run.Regions)
 	}
-}
-
-func TestScalingNeedsStateVersion4(t *testing.T) {
-	s := newScalingCluster(inprocess.OneNodeAtVersion(t, 3), 1, nil)
-	req := s.Request(inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{}))
-	req.TaskBytes = 4096
-	if _, err := s.Runs().Submit(s.Context(), req); errs.KindOf(err) != errs.Unimplemented {
-		t.Errorf("Submit with a task size = %v, want Unimplemented", err)
-	}
-	run := s.WaitRunning(s.Submit(inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})).Id)
-	s.awaitAssignment(run.Regions[0].Slices[0], func(x *v1.SliceScaling) bool { return x == nil })
 }
 
 func TestLostWorkerIsReplacedAndAccounted(t *testing.T) {

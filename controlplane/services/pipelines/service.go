@@ -28,7 +28,7 @@ func Service(warnings func(context.Context, *v1.Run) []string) service.Definitio
 		Rules: map[string]service.Rule{
 			v1.RunService_Submit_FullMethodName:  {Allow: runners, Herd: service.InRequest, Submission: service.RunSubmissions},
 			v1.RunService_Get_FullMethodName:     {Allow: viewers, Route: service.ToLeaderOrStale, Herd: service.InHandler},
-			v1.RunService_List_FullMethodName:    {Allow: viewers, Route: service.ToLeaderOrStale, Herd: service.InRequest, CheckForward: checkListForward},
+			v1.RunService_List_FullMethodName:    {Allow: viewers, Route: service.ToLeaderOrStale, Herd: service.InRequest},
 			v1.RunService_Watch_FullMethodName:   {Allow: viewers, Herd: service.InHandler},
 			v1.RunService_Cancel_FullMethodName:  {Allow: runners, Herd: service.InHandler},
 			v1.RunService_Delete_FullMethodName:  {Allow: service.AtLeast(service.Admin), Herd: service.InHandler},
@@ -88,14 +88,6 @@ func (s *server) Get(ctx context.Context, req *v1.GetRunRequest) (*v1.Run, error
 		return nil, err
 	}
 	return s.runs.Show(ctx, v, req.Id)
-}
-
-func checkListForward(req any, stateVersion uint16) error {
-	if list, ok := req.(*v1.ListRunsRequest); ok && !feature.RunListFilters.In(stateVersion) && (list.FoldArrays || list.WithoutJobs) {
-		return errs.E(errs.Unimplemented, "list runs", "before state version 4, the leader may not support fold_arrays and without_jobs").
-			WithHint("request a stale read, or upgrade all control nodes")
-	}
-	return nil
 }
 
 func (s *server) List(ctx context.Context, req *v1.ListRunsRequest) (*v1.ListRunsResponse, error) {

@@ -59,19 +59,15 @@ func TestWorkersOutliveTheirCoordinator(t *testing.T) {
 }
 
 func TestWorkersEndWithTheirCoordinator(t *testing.T) {
-	for name, tt := range map[string]struct {
-		version uint16
-		exit    *v1.SliceExit
-	}{
-		"in state version 4":    {4, crash().Exit},
-		"it runs out of memory": {5, &v1.SliceExit{Reason: "oom"}},
-		"a source has changed":  {5, &v1.SliceExit{Reason: "failed", Kind: "conflict"}},
-		"the run fails":         {5, &v1.SliceExit{Reason: "failed", Kind: "invalid"}},
+	for name, exit := range map[string]*v1.SliceExit{
+		"it runs out of memory": {Reason: "oom"},
+		"a source has changed":  {Reason: "failed", Kind: "conflict"},
+		"the run fails":         {Reason: "failed", Kind: "invalid"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newScalingCluster(inprocess.OneNodeAtVersion(t, tt.version), 2, nil)
+			s := newScalingCluster(inprocess.OneNode(t), 2, nil)
 			run := s.grow(s.start(plan.Requires{}), 1)
-			s.exits <- inprocess.Exit{Exit: tt.exit}
+			s.exits <- inprocess.Exit{Exit: exit}
 			s.awaitWorkerState(run, "done")
 			if remains := s.forget(); strings.Contains(remains, "shuffle files") {
 				t.Errorf("forget reports %q after the workers have exited", remains)

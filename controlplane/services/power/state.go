@@ -32,12 +32,12 @@ type record struct {
 func passwordPath(node string) string { return "bmc/" + node }
 
 func register(reg *barn.Registry) {
-	reg.Handle(cmdPut, 1, barn.JSONHandler(put), barn.Since(3))
-	reg.Handle(cmdDelete, 1, barn.JSONHandler(remove), barn.Since(3))
-	reg.Handle(cmdSwitch, 1, barn.JSONHandler(recordCommand), barn.Since(3))
-	reg.Handle(cmdSleep, 1, barn.JSONHandler(changePhase), barn.Since(3))
-	reg.Handle(cmdProblem, 1, barn.JSONHandler(recordProblem), barn.Since(3))
-	reg.Handle(cmdFirmware, 1, barn.JSONHandler(recordFirmware), barn.Since(4))
+	reg.Handle(cmdPut, 1, barn.JSONHandler(put))
+	reg.Handle(cmdDelete, 1, barn.JSONHandler(remove))
+	reg.Handle(cmdSwitch, 1, barn.JSONHandler(recordCommand))
+	reg.Handle(cmdSleep, 1, barn.JSONHandler(changePhase))
+	reg.Handle(cmdProblem, 1, barn.JSONHandler(recordProblem))
+	reg.Handle(cmdFirmware, 1, barn.JSONHandler(recordFirmware))
 }
 
 func find(r barn.Reader, node string) (record, error) {

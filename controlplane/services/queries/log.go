@@ -43,7 +43,7 @@ type tableRead struct {
 func recordKey(herd string, number uint64) string { return fmt.Sprintf("%s/%016x", herd, number) }
 
 func register(reg *barn.Registry) {
-	reg.Handle(cmdRecord, 1, barn.JSONHandler(addRecord), barn.Since(feature.ManagedTables.Version()), barn.Unaudited())
+	reg.Handle(cmdRecord, 1, barn.JSONHandler(addRecord), barn.Unaudited())
 }
 
 func addRecord(tx *barn.Tx, m barn.Meta, r record) (uint64, error) {

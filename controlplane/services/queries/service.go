@@ -17,7 +17,6 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/blobs"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -52,9 +51,6 @@ func (s *server) view(ctx context.Context, herd string) (barn.View, error) {
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return v, err
-	}
-	if !v.Has(feature.ManagedTables) {
-		return v, feature.ManagedTables.Missing("a query over tables")
 	}
 	_, exists, err := identity.ReadHerd(v, herd)
 	if err == nil && !exists {

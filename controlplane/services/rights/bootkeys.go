@@ -7,7 +7,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 )
@@ -28,7 +27,7 @@ func (i *server) Lead(ctx context.Context) error {
 // because its owner may have relied on the expiry instead of revoking it.
 func (i *server) extendBootKeys(ctx context.Context) error {
 	v, err := i.h.Barn.View(ctx, barn.Stale)
-	if err != nil || !v.Has(feature.KeyRenewal) {
+	if err != nil {
 		return err
 	}
 	keys, err := identity.Keys(v)

@@ -12,7 +12,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/trust/pki"
 )
@@ -146,15 +145,10 @@ func apiKeys(v barn.View) (all []credential, err error) {
 			continue
 		}
 		owner := strings.TrimSpace(cmp.Or(k.Herd, k.Role) + " " + cmp.Or(k.Name, k.Account))
-		c := credential{
+		all = append(all, credential{
 			name: "API key " + k.ID + " (" + owner + ")", expires: k.Expires, notice: min(life/2, health.ExpiryWarning), vital: boots,
 			advice: "revoke the key if it is no longer needed; otherwise run", command: "runink apikey renew " + k.ID,
-		}
-		if !v.Has(feature.KeyRenewal) {
-			c.advice = "upgrade all control nodes to renew the key; or replace it with `runink apikey create`, and then run"
-			c.command = "runink apikey revoke " + k.ID
-		}
-		all = append(all, c)
+		})
 	}
 	return all, err
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -67,10 +66,6 @@ func (*server) WhoAmI(ctx context.Context, _ *v1.WhoAmIRequest) (*v1.WhoAmIRespo
 // CreateKey implements IdentityService. As with a join token, the key is derived from the request, so a retry
 // returns the same key.
 func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
-	v, err := i.h.Barn.View(ctx, barn.Stale)
-	if err != nil {
-		return nil, err
-	}
 	if p := service.CallerOf(ctx); req.GetRole() == identity.KeyNetboot && p.Role != service.Operator {
 		return nil, errs.E(errs.Denied, "create API key", "%s may not create netboot keys", p).WithField("role").WithHint("ask an operator to create the key")
 	}
@@ -85,7 +80,7 @@ func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.C
 	var k identity.Key
 	if err := i.h.Propose(ctx, identity.CmdKeyCreate, identity.Key{
 		ID: credential.ID, Hash: credential.Hash, Herd: req.GetHerd(), Role: role, Account: req.GetAccount(), Name: req.GetName(),
-		Expires: keyExpiry(v, role, req.GetTtlSeconds(), identity.DefaultKeyLife),
+		Expires: keyExpiry(role, req.GetTtlSeconds(), identity.DefaultKeyLife),
 	}, req.GetRequestId(), &k); err != nil {
 		return nil, err
 	}
@@ -97,8 +92,8 @@ func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.C
 }
 
 // keyExpiry returns the expiry time of a key that is created or renewed now.
-func keyExpiry(v barn.View, role string, ttlSeconds int64, defaultLife time.Duration) time.Time {
-	if ttlSeconds == 0 && role == identity.KeyNetboot && v.Has(feature.KeyRenewal) {
+func keyExpiry(role string, ttlSeconds int64, defaultLife time.Duration) time.Time {
+	if ttlSeconds == 0 && role == identity.KeyNetboot {
 		return pki.NoExpiry()
 	}
 	ttl := cmp.Or(time.Duration(ttlSeconds)*time.Second, defaultLife)
@@ -121,10 +116,8 @@ func (i *server) RenewKey(ctx context.Context, req *v1.RenewKeyRequest) (*v1.Key
 		return nil, identity.KeyNotFound(op, req.GetId())
 	case caller.Name == k.ID:
 		return nil, errs.E(errs.Denied, op, "an API key cannot renew itself").WithField("id").WithHint("ask an operator or another admin")
-	case !v.Has(feature.KeyRenewal):
-		return nil, feature.KeyRenewal.Missing("renewing an API key")
 	}
-	p := identity.KeyRenew{ID: k.ID, Expires: keyExpiry(v, k.Role, req.GetTtlSeconds(), k.Lifetime())}
+	p := identity.KeyRenew{ID: k.ID, Expires: keyExpiry(k.Role, req.GetTtlSeconds(), k.Lifetime())}
 	if err := i.h.Propose(ctx, identity.CmdKeyRenew, p, req.GetRequestId(), &k); err != nil {
 		return nil, err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/internal/rollout"
 )
@@ -26,10 +25,9 @@ const (
 )
 
 func register(reg *barn.Registry) {
-	since := barn.Since(feature.Rollouts.Version())
-	reg.Handle(cmdStart, 1, barn.JSONHandler(start), since)
-	reg.Handle(cmdChange, 1, barn.JSONHandler(change), since)
-	reg.Handle(cmdAdvance, 1, barn.JSONAction(advance), since, barn.Unaudited())
+	reg.Handle(cmdStart, 1, barn.JSONHandler(start))
+	reg.Handle(cmdChange, 1, barn.JSONHandler(change))
+	reg.Handle(cmdAdvance, 1, barn.JSONAction(advance), barn.Unaudited())
 	reg.DisableEvents(string(steps))
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 )
 
 // Command kinds. All are at version 1.
@@ -35,16 +34,15 @@ type Hooks struct {
 
 // Register adds the package's commands to a registry.
 func Register(reg *barn.Registry, h Hooks) {
-	reg.Handle(CmdPut, 1, barn.JSONHandler(h.put), barn.Since(2))
-	reg.Handle(CmdPause, 1, barn.JSONHandler(editHandler(pause)), barn.Since(2))
-	reg.Handle(CmdResume, 1, barn.JSONHandler(editHandler(resume)), barn.Since(2))
-	reg.Handle(CmdDelete, 1, barn.JSONHandler(remove), barn.Since(2))
-	reg.Handle(CmdStop, 1, barn.JSONHandler(editHandler(stop)), barn.Since(2))
-	reg.Handle(CmdAdvance, 1, barn.JSONHandler(editHandler(func(s *Schedule, _ barn.Meta, c change) { s.Progress = c.Progress })), barn.Since(2), barn.Unaudited())
-	partitioned := barn.Since(feature.Partitions.Version())
-	reg.Handle(CmdBackfill, 1, barn.JSONHandler(updatePartitions), partitioned)
-	reg.Handle(CmdUpdatePartitions, 1, barn.JSONHandler(updatePartitions), partitioned, barn.Unaudited())
-	reg.Handle(CmdApply, 1, barn.JSONHandler(h.apply), barn.Since(feature.Projects.Version()))
+	reg.Handle(CmdPut, 1, barn.JSONHandler(h.put))
+	reg.Handle(CmdPause, 1, barn.JSONHandler(editHandler(pause)))
+	reg.Handle(CmdResume, 1, barn.JSONHandler(editHandler(resume)))
+	reg.Handle(CmdDelete, 1, barn.JSONHandler(remove))
+	reg.Handle(CmdStop, 1, barn.JSONHandler(editHandler(stop)))
+	reg.Handle(CmdAdvance, 1, barn.JSONHandler(editHandler(func(s *Schedule, _ barn.Meta, c change) { s.Progress = c.Progress })), barn.Unaudited())
+	reg.Handle(CmdBackfill, 1, barn.JSONHandler(updatePartitions))
+	reg.Handle(CmdUpdatePartitions, 1, barn.JSONHandler(updatePartitions), barn.Unaudited())
+	reg.Handle(CmdApply, 1, barn.JSONHandler(h.apply))
 }
 
 // putPayload is the payload of CmdPut.

@@ -8,15 +8,15 @@ import (
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
 // newPartitionedEnv schedules days in Paris at 06:00. The clocks there skip an hour on 2027-03-28.
 func newPartitionedEnv(t *testing.T, lookback int) *testEnv {
 	w := newTestEnv(t)
-	if err := w.b.RaiseStateVersion(t.Context(), feature.Partitions.Version()); err != nil {
+	if err := w.b.RaiseStateVersion(t.Context(), barn.StateVersion); err != nil {
 		t.Fatal(err)
 	}
 	w.partitioned = &plan.Partitioning{By: plan.ByDay, Since: "2027-03-25", Zone: "Europe/Paris", Lookback: lookback}

@@ -17,22 +17,12 @@ import (
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
-// projectView returns a view in which projects can exist.
-func (m *Manager) projectView(ctx context.Context) (barn.View, error) {
-	v, err := m.view(ctx)
-	if err == nil && !v.Has(feature.Projects) {
-		return v, feature.Projects.Missing("a project")
-	}
-	return v, err
-}
-
 // GetProject describes the last apply of a project.
 func (m *Manager) GetProject(ctx context.Context, req *apiv1.GetProjectRequest) (*apiv1.Project, error) {
-	v, err := m.projectView(ctx)
+	v, err := m.view(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +37,7 @@ func (m *Manager) PlanProject(ctx context.Context, req *apiv1.PlanProjectRequest
 }
 
 func (m *Manager) planProject(ctx context.Context, req *apiv1.PlanProjectRequest) (*comparison, *apiv1.ProjectPlan, error) {
-	v, err := m.projectView(ctx)
+	v, err := m.view(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -64,7 +54,7 @@ func (m *Manager) planProject(ctx context.Context, req *apiv1.PlanProjectRequest
 //
 // Errors: Conflict if the project is at another revision, or if a change is breaking and not allowed.
 func (m *Manager) ApplyProject(ctx context.Context, o Owner, req *apiv1.ApplyProjectRequest) (*apiv1.Project, error) {
-	v, err := m.projectView(ctx)
+	v, err := m.view(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -43,14 +43,14 @@ type Definition struct {
 	HasScheduledParam bool `json:"takes_time,omitempty"`
 	// Terms holds the scheduling options for each of the schedule's runs. The field requires state version 3.
 	Terms *apiv1.RunTerms `json:"terms,omitempty"`
-	// On is as in plan.Schedule, and requires feature.ManagedTables. Writes lists the pipeline's tables if it has On
-	// or Partitioned, which requires feature.Partitions.
+	// On is as in plan.Schedule. Writes lists the pipeline's tables if it has On
+	// or Partitioned.
 	On          []string           `json:"on,omitempty"`
 	Writes      []string           `json:"writes,omitempty"`
 	Partitioned *plan.Partitioning `json:"partitioned,omitempty"`
 	// Publishes is like Writes for the datasets in other systems. A parameter that differs between runs is a wildcard.
 	Publishes []string `json:"publishes,omitempty"`
-	// Project is the name of the project that has applied the schedule. It requires feature.Projects.
+	// Project is the name of the project that has applied the schedule.
 	Project string `json:"project,omitempty"`
 }
 

@@ -377,22 +377,3 @@ func TestRestoreBackupFromBeforeRotation(t *testing.T) {
 		t.Errorf("a new backup needs key %s, want the rotated key", cl.KEK)
 	}
 }
-
-// A rotation is rejected at state version 1, because a replica of release 0.1 would not understand its Raft entries.
-func TestNoRotationInStateVersionOne(t *testing.T) {
-	c := inprocess.New(t)
-	n1 := c.NewNode("n1", nil, "")
-	n1.Config.StateVersion = 1
-	c.StartNode(n1)
-	if _, err := c.SendBootstrap(n1, apiclient.NewRequestID()); err != nil {
-		t.Fatal(err)
-	}
-	before, err := seal.LoadRing(n1.KEKFile())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.RotateSecrets(apiclient.NewRequestID()); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "state version 2") {
-		t.Errorf("%v", err)
-	}
-	waitKeys(c, n1, before.Keys()[0].ID())
-}

@@ -26,10 +26,10 @@ const (
 )
 
 func register(reg *barn.Registry) {
-	reg.Handle(cmdPut, 1, barn.JSONHandler(put), barn.Since(2))
-	reg.Handle(cmdDelete, 1, barn.JSONHandler(remove), barn.Since(2))
-	reg.Handle(CmdEnrol, 1, barn.JSONHandler(enrol), barn.Since(5))
-	reg.Handle(cmdImportUsage, 1, barn.JSONHandler(importUsage), barn.Since(5))
+	reg.Handle(cmdPut, 1, barn.JSONHandler(put))
+	reg.Handle(cmdDelete, 1, barn.JSONHandler(remove))
+	reg.Handle(CmdEnrol, 1, barn.JSONHandler(enrol))
+	reg.Handle(cmdImportUsage, 1, barn.JSONHandler(importUsage))
 }
 
 func put(tx *barn.Tx, meta barn.Meta, s *v1.Site) (any, error) {

@@ -7,7 +7,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/node/nfsdaemon"
 )
 
@@ -19,11 +18,7 @@ func checkNFSDaemons(v barn.View, all []*v1.Mount) error {
 			if err != nil {
 				return err
 			}
-			mayRunIt := func(n model.NodeState) bool {
-				// Hosts of release 0.4 do not report their daemons.
-				return n.Has(need.Feature) || n.Has(feature.NodeJobs) && !n.Has(feature.NodeOutages)
-			}
-			if !slices.ContainsFunc(nodes, mayRunIt) {
+			if !slices.ContainsFunc(nodes, func(n model.NodeState) bool { return n.Has(need.Feature) }) {
 				return errs.E(errs.Invalid, "put mount "+m.Name, "%s needs %s, which no node runs", need.Option, need.Name).WithField("nfs_options").
 					WithHint("start %s on the hosts and restart their agents, or mount the export on the hosts and omit --nfs", need.Name)
 			}

@@ -12,7 +12,6 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -27,13 +26,6 @@ const (
 
 // ImportUsage implements SiteService.
 func (s *server) ImportUsage(ctx context.Context, req *v1.ImportUsageRequest) (*v1.ImportUsageResponse, error) {
-	v, err := s.h.Barn.View(ctx, barn.Stale)
-	if err != nil {
-		return nil, err
-	}
-	if !v.Has(feature.SlurmSites) {
-		return nil, feature.SlurmSites.Missing("importing usage")
-	}
 	return &v1.ImportUsageResponse{}, s.h.Propose(ctx, cmdImportUsage, req, req.GetRequestId(), nil)
 }
 

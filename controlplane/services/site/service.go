@@ -66,9 +66,6 @@ func (s *server) Put(ctx context.Context, req *v1.PutSiteRequest) (*v1.PutSiteRe
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckFeatures(req.GetSite(), v.StateVersion()); err != nil {
-		return nil, err
-	}
 	if slices.ContainsFunc(req.GetSite().GetMounts(), usesUDP) {
 		return nil, errs.E(errs.Invalid, "", "NFS over UDP is not supported").WithField("nfs_options").WithHint("remove the option to use TCP")
 	}
@@ -84,18 +81,6 @@ func (s *server) Put(ctx context.Context, req *v1.PutSiteRequest) (*v1.PutSiteRe
 // usesUDP reports whether m asks for NFS over UDP. The kernel rejects it, which would make every node unhealthy.
 func usesUDP(m *v1.Mount) bool {
 	return slices.ContainsFunc(strings.Split(m.NfsOptions, ","), func(o string) bool { return o == "udp" || strings.HasPrefix(o, "proto=udp") })
-}
-
-// NodeFeature describes a setting in s that servers and agents of release 0.3 would ignore, or returns "" if there is
-// none. Agents with feature.NodeSiteStorage support these settings.
-func NodeFeature(s *v1.Site) string {
-	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.Subnet != "" }) {
-		return "a partition's subnet"
-	}
-	if slices.ContainsFunc(s.GetMounts(), func(m *v1.Mount) bool { return m.Type+m.Source+m.Options != "" }) {
-		return "a mount's file system type"
-	}
-	return ""
 }
 
 // Delete implements SiteService.

@@ -37,7 +37,7 @@ func Service() service.Definition {
 			v1.SliceTokenService_Rotate_FullMethodName:    {Allow: service.AtLeast(service.Operator)},
 		},
 		New:      func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
-		Commands: func(reg *barn.Registry) { reg.Handle(cmdIssue, 1, barn.JSONHandler(recordIssue), barn.Since(2)) },
+		Commands: func(reg *barn.Registry) { reg.Handle(cmdIssue, 1, barn.JSONHandler(recordIssue)) },
 		// A restore must not bring back a key that was revoked after the backup.
 		Restoring: func(backup *barn.Tx, current barn.View) { secrets.KeepClusterSecrets(backup, current, keysPath) },
 	}

@@ -23,11 +23,11 @@ const (
 )
 
 func register(reg *barn.Registry) {
-	reg.Handle(cmdPut, 1, barn.JSONHandler(put), barn.Since(3))
-	reg.Handle(cmdPromote, 1, barn.JSONHandler(promote), barn.Since(3))
-	reg.Handle(cmdDelete, 1, barn.JSONHandler(remove), barn.Since(3))
-	reg.Handle(cmdPutExtension, 1, barn.JSONHandler(putExtension), barn.Since(3))
-	reg.Handle(cmdDeleteExtension, 1, barn.JSONHandler(removeExtension), barn.Since(3))
+	reg.Handle(cmdPut, 1, barn.JSONHandler(put))
+	reg.Handle(cmdPromote, 1, barn.JSONHandler(promote))
+	reg.Handle(cmdDelete, 1, barn.JSONHandler(remove))
+	reg.Handle(cmdPutExtension, 1, barn.JSONHandler(putExtension))
+	reg.Handle(cmdDeleteExtension, 1, barn.JSONHandler(removeExtension))
 }
 
 func put(tx *barn.Tx, m barn.Meta, req *v1.PutSystemRequest) (*v1.System, error) {

@@ -121,7 +121,7 @@ func (s *server) Sync(ctx context.Context, req *v1.SyncSystemsRequest) (*v1.Sync
 		if err != nil {
 			return nil, err
 		}
-		out.Exports = exportsFor(mounts, node.Labels)
+		out.Exports = exportsFor(mounts)
 	}
 	if out.Extensions, err = extensionsFor(v, node.Labels); err != nil {
 		return nil, err
@@ -143,12 +143,12 @@ func (s *server) Sync(ctx context.Context, req *v1.SyncSystemsRequest) (*v1.Sync
 	return out, nil
 }
 
-// exportsFor returns the mounts whose file servers a node with these labels can monitor.
-func exportsFor(mounts []*v1.Mount, labels map[string]string) (all []*v1.NFSExport) {
+// exportsFor returns the mounts whose file servers a node can monitor.
+func exportsFor(mounts []*v1.Mount) (all []*v1.NFSExport) {
 	for _, m := range mounts {
 		if m.Nfs != "" {
 			all = append(all, &v1.NFSExport{Mount: m.Name, Source: m.Nfs, Options: m.NfsOptions})
-		} else if m.Type != "" && labels[feature.NodeSiteStorage] != "" { // Release 0.3 would mount it as NFS.
+		} else if m.Type != "" {
 			all = append(all, &v1.NFSExport{Mount: m.Name, Type: m.Type, Source: m.Source, Options: m.Options})
 		}
 	}

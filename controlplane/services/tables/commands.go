@@ -10,7 +10,6 @@ import (
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/services/catalog"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -38,7 +37,6 @@ type expiry struct {
 }
 
 func register(reg *barn.Registry) {
-	since := barn.Since(feature.ManagedTables.Version())
 	reg.Handle(cmdRestore, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, p restoration) (metastore.Table, error) {
 		tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table, "version": strconv.Itoa(p.Version)})
 		t, err := metastore.Restore(tx, m, p.Name, p.Version)
@@ -48,18 +46,18 @@ func register(reg *barn.Registry) {
 		return t, catalog.Observe(tx, catalog.Report{
 			Herd: t.Herd, URI: plan.TableScheme + t.Table, Time: m.Time, Reporter: "restore by " + m.Principal, Written: true, Fields: t.Schema.Fields,
 		})
-	}), since)
-	reg.Handle(cmdPut, 1, barn.JSONHandler(put), since)
+	}))
+	reg.Handle(cmdPut, 1, barn.JSONHandler(put))
 	reg.Handle(cmdDrop, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p metastore.Name) (struct{}, error) {
 		tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table})
 		return struct{}{}, metastore.Drop(tx, p)
-	}), since)
+	}))
 	reg.Handle(cmdExpire, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p expiry) (struct{}, error) {
 		return struct{}{}, metastore.Expire(tx, p.Name, p.Cutoff)
-	}), since, barn.Unaudited())
+	}), barn.Unaudited())
 	reg.Handle(cmdCompact, 1, barn.JSONHandler(func(tx *barn.Tx, m barn.Meta, c metastore.Compaction) (bool, error) {
 		return c.Apply(tx, m)
-	}), since, barn.Unaudited())
+	}), barn.Unaudited())
 }
 
 // Lead implements service.Leader.

@@ -128,11 +128,6 @@ func TestMarksReachLaterTables(t *testing.T) {
 	}
 }
 
-func TestOlderClusterRefusesTables(t *testing.T) {
-	c := inprocess.OneNodeAtVersion(t, 4)
-	expectError(t, inprocess.ErrOf(c.Runs().Submit(c.Context(), c.Request(pipeline{Writes: []string{"t"}}.Plan()))), "state version 5")
-}
-
 func TestReaderPrefersTheNodeThatHoldsTheTable(t *testing.T) {
 	s := newSite(inprocess.OneNode(t))
 	s.transform = func(params map[string]string, _ string) (string, bool) {

@@ -45,8 +45,8 @@ type sentPayload struct {
 }
 
 func register(reg *barn.Registry) {
-	reg.Handle(cmdSet, 1, barn.JSONAction(setTracing), barn.Since(2))
-	reg.Handle(cmdSent, 1, barn.JSONAction(dequeue), barn.Since(2), barn.Unaudited())
+	reg.Handle(cmdSet, 1, barn.JSONAction(setTracing))
+	reg.Handle(cmdSent, 1, barn.JSONAction(dequeue), barn.Unaudited())
 }
 
 func setTracing(tx *barn.Tx, s setPayload) error {

@@ -9,7 +9,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -51,7 +50,7 @@ func (s *server) Lead(ctx context.Context) error {
 
 func (s *server) sample(ctx context.Context, at time.Time) error {
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
-	if err != nil || !v.Has(feature.UtilizationHistory) {
+	if err != nil {
 		return err
 	}
 	nodes, err := s.nodes(v)

@@ -15,7 +15,6 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/site"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -31,7 +30,7 @@ func Service() service.Definition {
 		},
 		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 		Commands: func(reg *barn.Registry) {
-			reg.Handle(cmdSample, 1, barn.JSONHandler(putSample), barn.Since(feature.UtilizationHistory.Version()), barn.Unaudited())
+			reg.Handle(cmdSample, 1, barn.JSONHandler(putSample), barn.Unaudited())
 		},
 	}
 }

@@ -26,21 +26,15 @@ type Manifest struct {
 	Daemons     []Daemon     `json:"daemons,omitempty"`
 }
 
-// daemonGuard is the name of a module that does not exist. It comes first in a stored manifest that has daemons.
-// Release 0.3 ignores unknown fields, so it would otherwise load the driver without its daemons. With the guard, it
-// rejects the extension, and shows this name in the reason.
-const daemonGuard = "upgrade-this-node-to-run-daemons"
-
-// networkGuard does the same for release 0.4, which would run a daemon without the network that it needs.
-const networkGuard = "upgrade-this-node-for-daemons-with-network"
+// Stored manifests with daemons may list one of these modules, which do not exist. They made the nodes of releases 0.3
+// and 0.4 reject the extension.
+const (
+	daemonGuard  = "upgrade-this-node-to-run-daemons"
+	networkGuard = "upgrade-this-node-for-daemons-with-network"
+)
 
 // Write stores the manifest in the extension at root.
 func (m Manifest) Write(root string) error {
-	if slices.ContainsFunc(m.Daemons, func(d Daemon) bool { return d.Network }) {
-		m.Modules = append([]Module{{Name: networkGuard}}, m.Modules...)
-	} else if len(m.Daemons) > 0 {
-		m.Modules = append([]Module{{Name: daemonGuard}}, m.Modules...)
-	}
 	data, err := json.Marshal(m)
 	if err != nil {
 		return err

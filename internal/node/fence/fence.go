@@ -62,10 +62,10 @@ func Hold(file string) (release func() error, err error) {
 	return func() error { return errors.Join(releaseLock(), releaseMark()) }, nil
 }
 
-// policiesSuffix names a second lock, which a watchdog of release 0.4 does not hold.
+// policiesSuffix names a second lock, by which a watchdog announces that it follows policies.
 const policiesSuffix = ".policies"
 
-// HonorsPolicies reports whether slices may outlive the lease. They may not while a watchdog of release 0.4 holds the
+// HonorsPolicies reports whether slices may outlive the lease. They may not while a watchdog without policies holds the
 // lock on file, because it kills them all.
 func HonorsPolicies(file string) (bool, error) {
 	if held, err := Held(file); !held {

@@ -109,7 +109,7 @@ func TestHonorsPolicies(t *testing.T) {
 	for name, tt := range map[string]struct {
 		start func(string) (func() error, error)
 		want  bool
-	}{"current": {Hold, true}, "release 0.4": {hold, false}} {
+	}{"current": {Hold, true}, "without policies": {hold, false}} {
 		file := filepath.Join(t.TempDir(), "lock")
 		release, err := tt.start(file)
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // Policies is a directory with the policy of each slice, by the name of the slice's cgroup. A cgroup without an entry
-// has the zero Policy, as have all slices of a keeper of release 0.4.
+// has the zero Policy.
 type Policies string
 
 // PoliciesOf returns the directory that belongs to a deadline file.

@@ -9,8 +9,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// Cluster is what a machine would be told at its next boot. It is not authenticated, and is empty if the control nodes
-// run release 0.4 or older.
+// Cluster is what a machine would be told at its next boot. It is not authenticated.
 type Cluster struct {
 	Roots     []string `json:"roots"` // fingerprints
 	Addresses []string `json:"addresses"`

@@ -18,7 +18,7 @@ func ProgramNames() []string { return []string{"runink-engine", "runink-engine-n
 
 // OptionalNames returns the optional binaries of a release, which a host may have in the engine's directory. They are
 // separate binaries because they must start quickly, be small, or keep credentials away from pipeline code. In an
-// archive they come after ProgramNames, so an agent of release 0.2 ignores them.
+// archive they come after ProgramNames.
 func OptionalNames() []string {
 	return []string{
 		"runink-node", "runink-job", "runink-sbatch", "runink-sql",

@@ -21,8 +21,6 @@ type Sync struct {
 	Herd   string // for the members of all groups; if it is empty, see herdOfGroup
 	// TrustAbsence removes users even if the directory may be unavailable.
 	TrustAbsence bool
-	// Follow lets submit hosts update the members. It requires state version 5.
-	Follow bool
 	// Check returns an error if the cluster cannot store a user. One such member must not block all others.
 	Check func(*v1.User) error
 }
@@ -244,7 +242,7 @@ func (p *planner) updateMember(u, found *v1.User) {
 			u.Herds = append(u.Herds, herd)
 		}
 	}
-	if p.Follow && u.Directory == nil {
+	if u.Directory == nil {
 		u.Directory = &v1.UserDirectory{}
 	}
 	err := p.Check(&v1.User{Name: u.Name, Uid: found.Uid, Gid: found.Gid, Groups: found.Groups, Home: found.Home, Herds: u.Herds})

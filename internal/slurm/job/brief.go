@@ -35,7 +35,7 @@ func (s Size) AppendTo(b *v1.BriefJobs) {
 	b.Memory, b.MemoryPerCpu, b.TimeLimitSeconds = append(b.Memory, s.Memory), append(b.MemoryPerCpu, s.MemoryPerCPU), append(b.TimeLimitSeconds, s.TimeLimit)
 }
 
-// SizeAt returns the size of the i-th job of b. A leader of an earlier release sends the size as part of the kind.
+// SizeAt returns the size of the i-th job of b. Without size columns, the size is part of the kind.
 func SizeAt(b *v1.BriefJobs, i int) Size {
 	if len(b.Memory) == 0 {
 		return SizeOf(b.Kinds[b.Kind[i]])

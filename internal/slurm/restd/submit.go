@@ -40,9 +40,6 @@ func (r *request) submit(ctx context.Context) (object, error) {
 	if resp.Notice != "" {
 		r.warnings = append(r.warnings, resp.Notice)
 	}
-	if req.Spec.Switches > 0 && !resp.SwitchesApply {
-		r.warnings = append(r.warnings, "Runink ignores required_switches until all control nodes are upgraded")
-	}
 	if req.DryRun {
 		r.warnings = append(r.warnings, cmdline.WouldBeAccepted)
 	}

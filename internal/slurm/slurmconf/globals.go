@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/feature"
 )
 
 const week = 7 * 24 * 60 * 60
@@ -64,8 +63,6 @@ func (im *importer) importGlobals(file string) {
 			im.reportImported(s, "period of the budgets; fair share is not reset")
 		case s.is("SchedulerParameters") && strings.Contains(strings.ToLower(s.value), "max_switch_wait"):
 			im.reportSkipped(s, "%s; instead of max_switch_wait, each job sets its wait with --switches=COUNT@TIME", noSuchSetting)
-		case s.is("SlurmdTimeout") && !feature.OutagePolicies.In(im.cluster.StateVersion):
-			im.reportSkipped(s, "upgrade all control nodes, and import it again")
 		case s.is("SlurmdTimeout") && im.hasPartitions() && s.value == "0":
 			im.reportImported(s, "the jobs of a lost node are requeued only by `runink node drain --down`")
 		case s.is("SlurmdTimeout") && im.hasPartitions():

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
@@ -110,7 +109,7 @@ func (n *nodeImporter) importPartition(e entry) {
 	hadRules := p.Rules != nil
 	p.Selector, p.Class, p.Rules = selectorOf(p.Name), &v1.JobClass{Priority: 1, Tier: 1}, &v1.PartitionRules{}
 	p.IsDefault, p.Down, p.Herds, p.MaxNodes, p.MaxTimeSeconds, p.DefaultTimeSeconds = false, false, nil, 0, 0, 0
-	if s := n.global("SlurmdTimeout"); s.key != "" && feature.OutagePolicies.In(n.cluster.StateVersion) {
+	if s := n.global("SlurmdTimeout"); s.key != "" {
 		const tenYears = 3650 * cmdline.Day // With 0, Slurm never gives up a node.
 		p.OutageTimeoutSeconds = cmp.Or(n.count(s), tenYears)
 	}

@@ -13,7 +13,7 @@ func TestSPANKPluginsAreReported(t *testing.T) {
 		{"PlugStackConfig=other", "other", "optional auks.so default=enabled"},
 	} {
 		files := fstest.MapFS{"slurm.conf": {Data: []byte(c.conf)}, c.file: {Data: []byte("# plugins\n" + c.line + " # comment\n")}}
-		p, err := translate(files.ReadFile, Files{Conf: "slurm.conf"}, Cluster{StateVersion: 5})
+		p, err := translate(files.ReadFile, Files{Conf: "slurm.conf"}, Cluster{})
 		if want := (Finding{Place{c.file, 2}, false, Differs, c.line, noSPANK}); err != nil || len(p.Report) != 2 || !slices.Contains(p.Report, want) {
 			t.Errorf("%s: got %+v (%v)", c.line, p, err)
 		}

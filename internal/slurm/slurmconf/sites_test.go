@@ -152,7 +152,6 @@ func TestUnusualSites(t *testing.T) {
 					files.Dumps = append(files.Dumps, name)
 				}
 			}
-			tc.cluster.StateVersion = 5
 			plan, err := translate(readFrom(contents), files, tc.cluster)
 			got := fmt.Sprint(err)
 			if err == nil {

@@ -35,10 +35,9 @@ type Files struct {
 
 // Cluster describes the state of the cluster before the import.
 type Cluster struct {
-	Site         *v1.Site
-	Herds        []string
-	Nodes        []*v1.Node
-	StateVersion uint16
+	Site  *v1.Site
+	Herds []string
+	Nodes []*v1.Node
 }
 
 // Plan lists the changes that an import makes. The herds must be added before the site is updated, and the usage
@@ -136,7 +135,6 @@ func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan
 	im.importPartitions()
 	im.importUsage()
 	im.importQOSUsage()
-	im.fitStateVersion(f)
 	slices.SortStableFunc(im.Report, func(a, b Finding) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
 	seen := map[Finding]bool{} // remove duplicates: the settings of a DEFAULT line are reported once for each line that inherits them
 	im.Report = slices.DeleteFunc(im.Report, func(f Finding) (duplicate bool) {

@@ -26,9 +26,8 @@ func planOf(edit func(name, text string) string) (string, error) {
 		return []byte(edit(name, string(data))), err
 	}
 	p, err := translate(read, Files{Conf: "slurm.conf", Dumps: []string{"cluster.cfg", "qos.txt", "usage.txt"}, Passwd: "passwd", Group: "group"}, Cluster{
-		StateVersion: 5,
-		Herds:        []string{"teaching", "analytics"},
-		Nodes:        []*v1.Node{{Name: "n1", Labels: map[string]string{"partition-gpu": "true", "avx2": "true"}}, {Name: "g01"}, {Name: "big"}, {Name: "other"}},
+		Herds: []string{"teaching", "analytics"},
+		Nodes: []*v1.Node{{Name: "n1", Labels: map[string]string{"partition-gpu": "true", "avx2": "true"}}, {Name: "g01"}, {Name: "big"}, {Name: "other"}},
 		Site: &v1.Site{
 			Users:      []*v1.User{{Name: "bob", Uid: 2002, Herds: []string{"analytics"}}},
 			Partitions: []*v1.Partition{{Name: "batch", MilliCpu: 500, Down: true}},
@@ -86,22 +85,20 @@ func TestPlan(t *testing.T) {
 
 func TestSlurmdTimeout(t *testing.T) {
 	for _, tc := range []struct {
-		line    string
-		cluster Cluster
-		want    int64
+		line string
+		want int64
 	}{
-		{"SlurmdTimeout=600", Cluster{StateVersion: 5}, 600},
-		{"slurmdtimeout=0", Cluster{StateVersion: 5}, 3650 * 86400},
-		{"", Cluster{StateVersion: 5}, 0},
-		{"SlurmdTimeout=600", Cluster{StateVersion: 4}, 0},
+		{"SlurmdTimeout=600", 600},
+		{"slurmdtimeout=0", 3650 * 86400},
+		{"", 0},
 	} {
 		read := readFrom(map[string]string{"slurm.conf": "NodeName=n1\nPartitionName=batch Nodes=n1\n" + tc.line})
-		p, err := translate(read, Files{Conf: "slurm.conf"}, tc.cluster)
+		p, err := translate(read, Files{Conf: "slurm.conf"}, Cluster{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := p.Site.Partitions[0].OutageTimeoutSeconds; got != tc.want {
-			t.Errorf("%q at state version %d: the timeout is %d, want %d", tc.line, tc.cluster.StateVersion, got, tc.want)
+			t.Errorf("%q: the timeout is %d, want %d", tc.line, got, tc.want)
 		}
 	}
 }
@@ -192,18 +189,12 @@ func TestSettingsThatSlurmLacks(t *testing.T) {
 		Slurm:      &v1.SlurmSettings{ForwardTo: "/opt/slurm/bin"},
 		Partitions: []*v1.Partition{{Name: "old", Forward: true, MemoryPerCpu: 1 << 30, MilliCpu: 1000, HostProfile: &v1.HostProfile{}, Rules: &v1.PartitionRules{Closed: true}}},
 	}
-	p, err := translate(read, Files{Conf: "slurm.conf"}, Cluster{StateVersion: 5, Site: site})
+	p, err := translate(read, Files{Conf: "slurm.conf"}, Cluster{Site: site})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if old, added := p.Site.Partitions[0], p.Site.Partitions[1]; !old.Forward || old.HostProfile == nil || old.Rules == nil || old.Rules.Closed || !added.Forward {
 		t.Errorf("got %v and %v, want both forwarded, and the rules of the first removed", old, added)
-	}
-	if p, err = translate(read, Files{Conf: "slurm.conf"}, Cluster{StateVersion: 4}); err != nil {
-		t.Fatal(err)
-	}
-	if open, restricted := p.Site.Partitions[0], p.Site.Partitions[1]; open.Down || !restricted.Down || restricted.Rules != nil {
-		t.Errorf("at state version 4, got %v and %v, want only the restricted partition down", open, restricted)
 	}
 }
 
@@ -214,7 +205,7 @@ func TestSystemGroupsAreNotRegistered(t *testing.T) {
 		"passwd": "ada:x:2001:2000::/home/ada:/bin/sh\n",
 		"group":  "wheel:x:10:ada\nrender:x:105:ada\nlibvirt:x:120:ada\nslurm:x:990:\nlab:x:2000:\n",
 	})
-	p, err := translate(read, Files{Conf: "conf", Dumps: []string{"dump"}, Passwd: "passwd", Group: "group"}, Cluster{StateVersion: 5})
+	p, err := translate(read, Files{Conf: "conf", Dumps: []string{"dump"}, Passwd: "passwd", Group: "group"}, Cluster{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@
 // Three design decisions concern rotation:
 //
 //   - During a root rotation, both roots sign the intermediate. Cross-signing the new root instead would add a
-//     fourth certificate to the chain, and release 0.1 accepts only chains of three.
+//     fourth certificate to the chain.
 //   - If the cluster has a node's key on record, the node can renew its certificate even after the issuing CA was
 //     revoked. A rotation therefore need not wait for unavailable nodes.
 //   - Each node stores the revoked CAs on its own disk. A replica that is starting cannot rely on Barn for them,

@@ -43,7 +43,7 @@ type Member struct {
 	RaftID        string   `json:"raft_id,omitempty"`  // control nodes only
 	API           []string `json:"api,omitempty"`      // host:port of control nodes at admission
 	Bootstrapping bool     `json:"founding,omitempty"` // this node is bootstrapping the cluster, and the bootstrap is not yet committed
-	Checksum      string   `json:"checksum,omitempty"` // set by SaveMember; release 0.4 writes none
+	Checksum      string   `json:"checksum,omitempty"` // set by SaveMember; empty in what release 0.4 stored
 }
 
 // Path returns the path of the named file in the directory.

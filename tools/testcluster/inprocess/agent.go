@@ -30,23 +30,18 @@ type Agent struct {
 	Work     func(ctx context.Context, a *v1.SliceAssignment) Exit
 	live     *LiveSet
 	Log      func(*v1.LogRequest) string // returns the text of a slice's stdout or stderr; nil means empty logs
-	// Clock returns the node's time. If it is nil, the agent behaves like an older release that does not send its
-	// time.
+	// Clock returns the node's time. If it is nil, the agent does not send its time.
 	Clock func() time.Time
 	Acks  chan *v1.HeartbeatAck // receives heartbeat acknowledgements; may be nil
-	// Program is the information that the agent reports about its binary. It is nil for an appliance, or for an
-	// agent of release 0.1.
+	// Program is the information that the agent reports about its binary. It may be nil.
 	Program     *v1.Program
 	Jobs        bool     // the agent runs batch jobs
 	Systems     bool     // the agent runs jobs on root file systems
-	streams     bool     // the agent runs streaming pipelines
 	Workers     bool     // the agent runs coordinators and workers
-	NoLinks     bool     // the agent's release cannot run the slices of a linked run
 	Features    []string // announced in addition to those of the release; see package feature
 	NotUpgraded bool     // the agent runs the previous release
 	GPUs        []string
 	GPUModels   []string
-	OldGPUs     bool // the agent gives GPUs only to jobs, as release 0.2 does
 	Addresses   []string
 	NotEnforced []string // the limits that the node does not enforce
 	Replaces    chan *v1.ReplaceProgram
@@ -93,8 +88,11 @@ func (c *Cluster) NewAgent(n *Node, live *LiveSet) *Agent {
 	}
 }
 
+// ReleaseFeatures returns what an agent must announce to get a session.
+func ReleaseFeatures() []string { return []string{feature.NodeOutages, feature.NodePlanVersion5} }
+
 func (a *Agent) features() []string {
-	all := append([]string{feature.NodePlanVersion5}, a.Features...)
+	all := append(ReleaseFeatures(), a.Features...)
 	if !a.NotUpgraded {
 		all = append(all, feature.NodePlanVersion6)
 	}
@@ -189,8 +187,8 @@ func (a *Agent) session(ctx context.Context) error {
 	a.mu.Lock()
 	hello := &v1.Hello{
 		Node: a.Name, BootId: a.BootID, Version: "sim", Capacity: a.Capacity, Program: a.Program, Addresses: a.Addresses,
-		Jobs: a.Jobs, Systems: a.Systems, Gpus: a.GPUs, GpuModels: a.GPUModels, PipelineGpus: !a.OldGPUs, Streams: a.streams, NotEnforced: a.NotEnforced,
-		Workers: a.Workers, Links: !a.NoLinks, Features: a.features(),
+		Jobs: a.Jobs, Systems: a.Systems, Gpus: a.GPUs, GpuModels: a.GPUModels, NotEnforced: a.NotEnforced,
+		Workers: a.Workers, Features: a.features(),
 	}
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)

@@ -122,7 +122,7 @@ func ThreeNodes(t *testing.T) *Cluster {
 	return c
 }
 
-// OneNodeAtVersion is like OneNode, but bootstraps the cluster at the state version of an older release.
+// OneNodeAtVersion is like OneNode, but bootstraps the cluster at an older state version, to write the state that UpgradeTo finds.
 func OneNodeAtVersion(t *testing.T, version uint16) *Cluster {
 	t.Helper()
 	c := New(t)

@@ -84,6 +84,7 @@ func (c *Cluster) launch(ctx context.Context, n *Node) error {
 	n.Options = apiserver.Options{
 		Config: n.Config, NodeDir: n.NodeDir(), BarnDir: filepath.Join(n.Dir, "barn"), BlobDir: filepath.Join(n.Dir, "blobs"),
 		KEKFile: n.KEKFile(), Listen: n.Addr, RaftListen: n.Raft, Addresses: loopback, Leases: c.Leases, OnTrial: n.OnTrial.Load,
+		MinStateVersion: min(n.Config.StateVersion, barn.MinStateVersion), // A node at an older version stands in for its release.
 		TuneServices: func(all service.Set) {
 			for _, tune := range c.Tune {
 				tune(all)

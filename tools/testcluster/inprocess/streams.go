@@ -71,7 +71,7 @@ func (c *Cluster) SubmitStream(p *plan.Plan, change *v1.StreamChange) (*v1.Run, 
 
 // Install makes the agent run streaming slices that behave as configured in s. It returns the agent.
 func (s Stream) Install(a *Agent) *Agent {
-	a.streams, a.Capacity.MilliCpu = true, 1000
+	a.Capacity.MilliCpu = 1000
 	a.Work = func(ctx context.Context, as *v1.SliceAssignment) Exit {
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return s.runSlice(ctx, a.API, as) })

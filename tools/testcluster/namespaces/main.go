@@ -39,7 +39,7 @@ func Main(tests func() int, prepare func() error) int {
 		return 1
 	}
 	cmd := Command(context.Background(), os.Args[1:]...)
-	// Release 0.4 lacks the checksum of one module that a Go step needs, and cannot look it up without a network.
+	// The build of a Go step cannot look up checksums without a network.
 	cmd.Env = append(os.Environ(), insideEnv+"=1", "GOSUMDB=off")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	err := cmd.Run()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -173,7 +172,7 @@ func (w *workload) restoreAutomaticBackup() {
 	w.must(err)
 	w.event("the operator restores %s", saved.Uri)
 	w.await("the restore", func(ctx context.Context) error {
-		return inprocess.ErrOf(backup.Restore(ctx, w.api, saved.Uri, "", io.Discard))
+		return inprocess.ErrOf(backup.Restore(ctx, w.api, saved.Uri, ""))
 	})
 	w.awaitHealthy()
 	if _, err := call(ctx, herds.Get, &v1.GetHerdRequest{Name: "undone"}); !errors.Is(err, errs.NotFound) {

@@ -81,7 +81,7 @@ func (n *controlNode) startProcess() {
 	o := apiserver.Options{
 		Config: n.config, NodeDir: n.identity(), KEKFile: n.kekFile(), BarnDir: filepath.Join(n.dir, "barn"), BlobDir: filepath.Join(n.dir, "blobs"),
 		Listen: fmt.Sprint("[::]:", nodecfg.PortAPI), RaftListen: fmt.Sprint("[::]:", nodecfg.PortRaft), Network: p.sockets,
-		Addresses: n.addresses, CertificateTime: n.certificateTime, OnTrial: func() bool { return false }, Log: p.log,
+		Addresses: n.addresses, CertificateTime: n.certificateTime, OnTrial: func() bool { return false }, Log: p.log, MinStateVersion: min(n.c.stateVersion, barn.MinStateVersion),
 		Status: func(s nodecfg.Status) { n.waiting.Store(s.State == nodecfg.StateWaiting) },
 		Tune: func(b *barn.Config) {
 			// With these sizes, a few minutes are enough to rotate segments and to send snapshots.

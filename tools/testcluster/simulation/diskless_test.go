@@ -3,7 +3,6 @@ package simulation
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -156,7 +155,7 @@ func (r *rack) restoreAfterReboot() {
 	path := r.takeBackup()
 	r.resetMachine()
 	r.pass(upTo(r.random, time.Minute))
-	_, err := backup.Restore(r.t.Context(), r.api, path, "", io.Discard)
+	_, err := backup.Restore(r.t.Context(), r.api, path, "")
 	r.must(err)
 	r.settle()
 }

@@ -15,12 +15,10 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 )
 
-// The partitions all have all workers. Two are named after their outage policies. A cluster that starts with the
-// previous release has only the third.
+// The partitions all have all workers. They are named after their outage policies.
 const (
 	fencedPartition     = "fence"
 	continuingPartition = "continue"
-	earlierPartition    = "earlier"
 	outageTimeout       = 40 * time.Second
 )
 
@@ -35,15 +33,9 @@ func (w *workload) putSite() {
 		Mounts: []*v1.Mount{{Name: "home", Path: "/home"}},
 	}
 	w.partitions = []string{fencedPartition, continuingPartition}
-	if w.stateVersion != 0 {
-		w.partitions = []string{earlierPartition}
-	}
 	for _, name := range w.partitions {
 		p := &v1.Partition{Name: name, Selector: "compute", MemoryPerCpu: 64 << 20, MilliCpu: 1000}
-		if name != earlierPartition {
-			p.OutagePolicy = name
-			p.OutageTimeoutSeconds = int64(outageTimeout.Seconds())
-		}
+		p.OutagePolicy, p.OutageTimeoutSeconds = name, int64(outageTimeout.Seconds())
 		site.Partitions = append(site.Partitions, p)
 	}
 	_, err := call(w.t.Context(), v1.NewSiteServiceClient(w.api).Put, &v1.PutSiteRequest{Site: site})
@@ -140,15 +132,14 @@ func (w *workload) checkJob(j *v1.Job) {
 			last = &e
 		}
 	}
-	hasPolicy := j.Spec.Partition != earlierPartition
-	if hasPolicy && !w.oracle.anyNodeWasSilentFor(outageTimeout) {
+	if !w.oracle.anyNodeWasSilentFor(outageTimeout) {
 		if n := w.oracle.attemptsOf(name); n > 1 {
 			w.violation("%s has run %d times, although no node was silent for the timeout", name, n)
 		}
 	}
 	switch {
 	case j.State == "COMPLETED" && last != nil:
-		if ended := j.Ended.AsTime(); hasPolicy && (ended.Before(last.completed.Add(-time.Second)) || ended.After(last.exit.Ended.Add(endTolerance))) {
+		if ended := j.Ended.AsTime(); ended.Before(last.completed.Add(-time.Second)) || ended.After(last.exit.Ended.Add(endTolerance)) {
 			w.violation("%s ended at %v, but accounting shows %v", name, last.exit.Ended, ended)
 		}
 	case j.State == "CANCELLED" && w.cancelled[name]:

@@ -82,6 +82,9 @@ func TestUpgradeExtendsBootKeys(t *testing.T) {
 			for range 20 {
 				of := pick(c.random, [][2]string{{"", "netboot"}, {herd, "runner"}})
 				life := pick(c.random, []time.Duration{0, identity.DefaultKeyLife, 31 * day})
+				if old { // That release had one default for all keys.
+					life = cmp.Or(life, identity.DefaultKeyLife)
+				}
 				resp, err := api.CreateKey(ctx, &v1.CreateKeyRequest{Herd: of[0], Role: of[1], TtlSeconds: int64(life.Seconds())})
 				c.must(err)
 				permanent[resp.Key.Id] = of[1] == "netboot" && (life == 0 || old && life == identity.DefaultKeyLife)

@@ -51,26 +51,6 @@ func TestLastNodeOfARolloutBecomesUnhealthy(t *testing.T) {
 	})
 }
 
-// The CLI runs the rollout for a cluster that cannot store one.
-func TestRolloutOfReleasedCluster(t *testing.T) {
-	simulate(t, 1, func(c *cluster) {
-		c.stateVersion = releasedVersion
-		c.start(1, 3)
-		c.switchOff(c.workers[0])
-		time.Sleep(time.Minute)
-		s := c.newRolloutSite()
-		target, ended := s.buildImage("good-1", releasedVersion), make(chan error, 1)
-		c.background.Go(func() { ended <- s.upgrade(target, "good-1", false) })
-		s.await("the command to end", func() bool { return len(ended) > 0 })
-		c.must(<-ended)
-		for i, want := range []string{firstImage, "good-1", "good-1"} {
-			if n := s.node(c.workers[i].name); n.ImageDigest != want || n.Cordoned {
-				c.violation("want image %s and no drain: %v", want, n)
-			}
-		}
-	})
-}
-
 // A reboot waits for a job, leaves an operator's drain in place, and also reaches the only control node.
 func TestReboot(t *testing.T) {
 	simulate(t, 1, func(c *cluster) {

@@ -11,8 +11,8 @@ import (
 	"github.com/runink/runink/tools/testenv"
 )
 
-// releasedVersion is the state version and the plan version of release 0.4.
-const releasedVersion = 4
+// releasedVersion is the state version and the plan version of the previous release.
+const releasedVersion = barn.MinStateVersion
 
 // TestSeeds runs RUNINK_SEEDS simulations, with consecutive seeds from RUNINK_SEED.
 func TestSeeds(t *testing.T) {
@@ -85,7 +85,7 @@ func (c *cluster) awaitBlobCopies() {
 	})
 }
 
-// finishUpgrade restarts the control nodes that still run the previous release, whose restores are not atomic.
+// finishUpgrade restarts the control nodes that still run the previous release.
 func (c *cluster) finishUpgrade() {
 	defer c.oracle.disrupt()()
 	for _, n := range c.controls {

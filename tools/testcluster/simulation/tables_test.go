@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"testing"
 	"time"
 
@@ -62,7 +61,7 @@ func TestBackupHasTheTablesAndTheirSchedules(t *testing.T) {
 		_, err := call(ctx, v1.NewTableServiceClient(c.api).Drop, &v1.DropTableRequest{Herd: herd, Name: "clean"})
 		c.must(err)
 		c.await("the restore", func(ctx context.Context) error {
-			return inprocess.ErrOf(backup.Restore(ctx, c.api, saved.Uri, "", io.Discard))
+			return inprocess.ErrOf(backup.Restore(ctx, c.api, saved.Uri, ""))
 		})
 		c.awaitHealthy()
 		c.world.SetRevision("raw", days[1].Name, 0)

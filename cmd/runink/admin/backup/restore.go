@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 
@@ -14,13 +13,9 @@ import (
 
 // Restore replaces a running cluster's state with the backup at path, and returns the index of the new state. The
 // recovery key is required only if the secrets were rotated after the backup. Call RestoreArtifacts next.
-func Restore(ctx context.Context, api *apiclient.Client, path, recoveryKey string, warnings io.Writer) (uint64, error) {
-	st, err := v1.NewClusterServiceClient(api).Status(ctx, &v1.ClusterStatusRequest{})
-	if err != nil {
+func Restore(ctx context.Context, api *apiclient.Client, path, recoveryKey string) (uint64, error) {
+	if err := apiclient.RequireRelease(ctx, api); err != nil {
 		return 0, err
-	}
-	if warning := legacyRestoreWarning(st); warning != "" {
-		fmt.Fprintln(warnings, warning)
 	}
 	resp, err := uploadBackup(ctx, api, path, &v1.RestoreChunk{RequestId: apiclient.NewRequestID(), RecoveryKey: recoveryKey})
 	if err != nil {
@@ -41,15 +36,6 @@ func Recover(ctx context.Context, api *apiclient.Client, path, requestID string,
 		RequestId: requestID, FoundedFrom: true, WithoutKeys: excluded.Keys, WithoutNodes: excluded.Nodes, WithoutOperators: excluded.Operators,
 	})
 	return resp.GetIndex(), err
-}
-
-// legacyRestoreWarning returns a warning if the leader runs release 0.1, which also restores nodes and API keys from
-// a backup. Otherwise it returns "".
-func legacyRestoreWarning(st *v1.ClusterStatusResponse) string {
-	if st.GetNewestStateVersion() > 0 {
-		return ""
-	}
-	return fmt.Sprintf("The leader %s runs an older release that also restores nodes and API keys from the backup. Repeat any revocations made since the backup.", st.GetLeader())
 }
 
 // uploadBackup uploads and restores a backup. firstChunk holds the fields to send with the first chunk.

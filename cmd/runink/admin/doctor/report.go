@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
 )
@@ -76,26 +77,7 @@ func readReport(ctx context.Context, api grpc.ClientConnInterface, replica *v1.C
 	defer cancel()
 	report, err := v1.NewHealthServiceClient(api).Check(ctx, &v1.CheckHealthRequest{})
 	if errors.Is(err, errs.Unimplemented) {
-		return reportOfOlderRelease(ctx, api, replica)
+		return nil, cmp.Or(apiclient.CheckRelease(replica), err)
 	}
 	return report, err
-}
-
-// reportOfOlderRelease runs the checks for which release 0.4 provides the data.
-func reportOfOlderRelease(ctx context.Context, api grpc.ClientConnInterface, replica *v1.ClusterStatusResponse) (*v1.HealthReport, error) {
-	st, err := readStatus(ctx, api, v1.Consistency_CONSISTENCY_UNSPECIFIED)
-	if err != nil && replica.Leader == "" {
-		return &v1.HealthReport{Problems: []*v1.HealthProblem{health.NoLeader(replica)}}, nil
-	} else if err != nil {
-		return nil, err
-	}
-	list, err := v1.NewNodeServiceClient(api).List(ctx, &v1.ListNodesRequest{})
-	if err != nil {
-		return nil, err
-	}
-	report := &v1.HealthReport{Leader: st.Leader, Checks: []string{health.Nodes}, Problems: health.VotersAway(st)}
-	for _, n := range list.Nodes {
-		report.Problems = append(report.Problems, health.OfNode(n)...)
-	}
-	return health.Merge(report), nil
 }

@@ -22,7 +22,7 @@ func UpdateTrust(cfg *clientconfig.Config, name string, st *v1.ClusterStatusResp
 			return err
 		}
 	}
-	if len(st.GetAuthorityChain()) == 0 { // the server runs release 0.1
+	if len(st.GetAuthorityChain()) == 0 { // the replica has not received the state yet
 		return nil
 	}
 	pin, err := newestPin(st.GetAuthorityChain(), cc.CA)

@@ -24,11 +24,9 @@ func ReadCluster(ctx context.Context, api *apiclient.Client) (c slurmconf.Cluste
 	if err != nil {
 		return c, err
 	}
-	status, err := v1.NewClusterServiceClient(api).Status(ctx, &v1.ClusterStatusRequest{})
-	if err != nil {
+	if err := apiclient.RequireRelease(ctx, api); err != nil {
 		return c, err
 	}
-	c.StateVersion = uint16(status.StateVersion)
 	herds, err := v1.NewHerdServiceClient(api).List(ctx, &v1.ListHerdsRequest{})
 	for _, h := range herds.GetHerds() {
 		c.Herds = append(c.Herds, h.Name)

@@ -22,13 +22,9 @@ const pollInterval = time.Second
 // node makes progress within the rollout's timeout. It never changes the rollout.
 func Follow(ctx context.Context, api v1.RolloutServiceClient, r *v1.Rollout, progress io.Writer) (*v1.Rollout, error) {
 	fmt.Fprintf(progress, "rollout %d has started, and continues if this command ends\n", r.Id)
-	return follow(ctx, r, progress, func() (*v1.Rollout, error) { return api.Get(ctx, &v1.GetRolloutRequest{Id: r.Id}) })
-}
-
-func follow(ctx context.Context, r *v1.Rollout, progress io.Writer, poll func() (*v1.Rollout, error)) (*v1.Rollout, error) {
 	phases, lastProgress := map[string]string{}, time.Now()
 	for {
-		latest, err := poll()
+		latest, err := api.Get(ctx, &v1.GetRolloutRequest{Id: r.Id})
 		if err == nil {
 			r = latest
 		}
@@ -124,7 +120,7 @@ func stallError(r *v1.Rollout) error {
 // Unchanged returns the error for a node that the user asked for, but that is off or was skipped.
 func Unchanged(r *v1.Rollout, s *rollout.Step) error {
 	kind := errs.Conflict
-	if s.Phase == rollout.Offline && !strings.HasSuffix(s.Detail, "asleep") { // the exit codes of release 0.4
+	if s.Phase == rollout.Offline && !strings.HasSuffix(s.Detail, "asleep") {
 		kind = errs.Unavailable
 	}
 	return errs.E(kind, opOf(r), "%s: %s", s.Name, whyUnchanged(r, s)).WithHint("see `runink node get %s`", s.Name)

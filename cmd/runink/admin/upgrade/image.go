@@ -59,9 +59,6 @@ func allowTargetImage(ctx context.Context, api *apiclient.Client, target Target)
 // checkExtensions rejects an image if it lacks a build of a driver extension that one of the nodes has loaded.
 func checkExtensions(ctx context.Context, api v1.SystemServiceClient, dir string, nodes []*v1.Node) error {
 	all, err := api.ListExtensions(ctx, &v1.ListExtensionsRequest{})
-	if errs.KindOf(err) == errs.Unimplemented { // older releases have no extensions
-		return nil
-	}
 	for _, x := range all.GetExtensions() {
 		if !slices.ContainsFunc(nodes, func(n *v1.Node) bool { return x.Loaded[n.GetName()] != "" }) {
 			continue

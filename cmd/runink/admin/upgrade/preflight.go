@@ -8,8 +8,8 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/rollout"
 )
 
@@ -19,9 +19,9 @@ func (u *nodeUpgrade) checkVersions(st *v1.ClusterStatusResponse, all []*v1.Node
 	includesControlNodes := u.target.isImage || !slices.ContainsFunc(all, func(n *v1.Node) bool {
 		return rollout.IsControl(n) && (rollout.IsAppliance(n) || rollout.IsOnline(n) && n.GetProgram() == nil)
 	})
-	currentVersion, newestVersion := max(st.GetStateVersion(), 1), max(st.GetNewestStateVersion(), 1)
+	currentVersion, newestVersion := st.GetStateVersion(), st.GetNewestStateVersion()
 	switch {
-	case len(st.GetUpgradeFirst()) > 0 && (currentVersion < minUpgradeStateVersion || !includesControlNodes):
+	case len(st.GetUpgradeFirst()) > 0 && !includesControlNodes:
 		return errs.E(errs.Conflict, opUpgrade, "these control nodes run an older release or are unavailable: %s", strings.Join(st.GetUpgradeFirst(), ", ")).
 			WithHint("upgrade or start them first (see docs/operate/upgrade.md)")
 	case u.target.stateVersion < currentVersion:
@@ -30,9 +30,6 @@ func (u *nodeUpgrade) checkVersions(st *v1.ClusterStatusResponse, all []*v1.Node
 	case u.target.stateVersion > newestVersion && !includesControlNodes:
 		return errs.E(errs.Conflict, opUpgrade, "%s supports state version %d, but control node %s supports only %d", u.target.name(), u.target.stateVersion, st.GetAnsweredBy(), newestVersion).
 			WithHint("upgrade the control nodes first (see docs/operate/upgrade.md)")
-	case currentVersion < minUpgradeStateVersion:
-		return errs.E(errs.Conflict, opUpgrade, "the cluster uses state version %d, but upgrades require %d", currentVersion, minUpgradeStateVersion).
-			WithHint("remove runink.stateversion from all control nodes so that the state version can increase (see docs/operate/upgrade.md)")
 	}
 	return nil
 }
@@ -69,13 +66,8 @@ func (g Group) Filter(all []*v1.Node) ([]*v1.Node, error) {
 
 // survey is the cluster as the command finds it.
 type survey struct {
-	status  *v1.ClusterStatusResponse
 	nodes   []*v1.Node // those that the target applies to
 	skipped []SkippedNode
-}
-
-func hasRollouts(st *v1.ClusterStatusResponse) bool {
-	return feature.Rollouts.In(uint16(st.GetStateVersion()))
 }
 
 // survey returns an error if a selected node cannot be upgraded.
@@ -84,7 +76,10 @@ func (u *nodeUpgrade) survey(ctx context.Context) (*survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := u.listNodes(ctx, st)
+	if err := apiclient.CheckRelease(st); err != nil {
+		return nil, errs.Wrap(opUpgrade, err)
+	}
+	all, err := u.listNodes(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +90,7 @@ func (u *nodeUpgrade) survey(ctx context.Context) (*survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, target := &survey{status: st}, u.target.message()
-	target.Netboot = target.Netboot && hasRollouts(st) // an older cluster cannot reboot a node
+	s, target := &survey{}, u.target.message()
 	var blocked []string
 	for _, n := range group {
 		reason, outOfScope := rollout.WhyNotUpgradable(target, n)
@@ -126,17 +120,17 @@ func (u *nodeUpgrade) survey(ctx context.Context) (*survey, error) {
 const sessionWait = 10 * time.Second
 
 // listNodes returns all nodes with their programs.
-func (u *nodeUpgrade) listNodes(ctx context.Context, st *v1.ClusterStatusResponse) (all []*v1.Node, err error) {
+func (u *nodeUpgrade) listNodes(ctx context.Context) (all []*v1.Node, err error) {
 	err = pollFor(ctx, sessionWait, func() (bool, error) {
 		list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
 		all = list.GetNodes()
 		return !slices.ContainsFunc(all, lacksReport), err
 	})
 	for i, n := range all {
-		if lacksReport(n) && (n.Program != nil || n.Labels[feature.NodeStreams] != "") { // it is newer than release 0.1
+		if lacksReport(n) {
 			n.State = "joining"
 		}
-		if n.State != "control" || !u.target.isImage || !hasRollouts(st) {
+		if n.State != "control" || !u.target.isImage {
 			continue
 		}
 		if all[i], err = u.nodes.Get(ctx, &v1.GetNodeRequest{Name: n.Name}); err != nil {

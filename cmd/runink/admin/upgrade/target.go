@@ -90,7 +90,7 @@ func FromBinary(ctx context.Context, binary string) (Target, error) {
 	}
 	return Target{
 		programs: p, extraBinaries: extraBinaries, names: p.Names(), files: p.Files(), digest: v.Program, platform: v.System, version: v.Version,
-		stateVersion: uint32(max(v.StateVersion, 1)), // release 0.1 does not report a state version
+		stateVersion: uint32(v.StateVersion),
 	}, nil
 }
 
@@ -107,9 +107,6 @@ func FromImage(dir string) (Target, error) {
 		return Target{}, err
 	} else if err := m.CheckBootableUnsigned(); err != nil {
 		return Target{}, errs.Wrap(opUpgrade, err)
-	}
-	if stateVersion < minUpgradeStateVersion { // such an image does not support rollback, whether automatic or manual
-		return Target{}, errs.E(errs.Invalid, opUpgrade, "the image is from a release that does not support automatic rollback").WithField("--image").WithHint("use an image from the cluster's release or a later one")
 	}
 	target := Target{isImage: true, imageDir: dir, platform: "linux/" + arch.AMD64, names: release.ImageNames(), digest: version, version: "image", stateVersion: uint32(stateVersion)}
 	for _, n := range target.names {

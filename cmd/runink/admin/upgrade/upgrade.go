@@ -15,8 +15,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/rollout"
 )
 
@@ -77,30 +75,20 @@ type SkippedNode struct {
 	Hint string `json:"next"`
 }
 
-const (
-	opUpgrade = "node upgrade"
-	// minUpgradeStateVersion is the first state version in which the control plane supports node upgrades.
-	minUpgradeStateVersion = 2
-)
+const opUpgrade = "node upgrade"
 
 func (u *nodeUpgrade) run(ctx context.Context) (*Result, error) {
 	s, err := u.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if u.Detach && !hasRollouts(s.status) {
-		return nil, feature.Rollouts.Missing("--detach")
-	}
 	outdated := u.outdated(s.nodes)
-	if s, err = u.upgradeOlderControlNodes(ctx, s); err != nil {
-		return nil, err
-	}
-	r, err := u.roll(ctx, s.status, s.nodes)
+	r, err := u.roll(ctx, s.nodes)
 	if err != nil {
 		return nil, err
 	}
 	if !u.Detach {
-		if err := u.finish(ctx, s.status, r); err != nil {
+		if err := u.reportMissingBinaries(ctx, r); err != nil {
 			return nil, err
 		}
 	}
@@ -112,39 +100,15 @@ func (u *nodeUpgrade) outdated(nodes []*v1.Node) []*v1.Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *v1.Node) bool { return rollout.Runs(target, n.GetProgram()) })
 }
 
-// upgradeOlderControlNodes upgrades the control nodes of a cluster without rollouts first, so that the cluster can
-// upgrade the workers itself. It returns the cluster as it is afterwards.
-func (u *nodeUpgrade) upgradeOlderControlNodes(ctx context.Context, s *survey) (*survey, error) {
-	controls := slices.DeleteFunc(u.outdated(s.nodes), func(n *v1.Node) bool { return !rollout.IsControl(n) })
-	if hasRollouts(s.status) || len(controls) == 0 {
-		return s, nil
-	}
-	if away := s.status.GetVotersAway(); len(away) > 0 {
-		return nil, errs.E(errs.Unavailable, opUpgrade, "these control nodes are not responding: %s", strings.Join(away, ", ")).
-			WithHint("start them first, or run `runink node remove NAME` for any that will not return")
-	}
-	if _, err := u.roll(ctx, s.status, controls); err != nil {
-		return nil, err
-	}
-	// The version stays if runink.stateversion pins it, or if other control nodes are still older.
-	if err := pollFor(ctx, sessionWait, func() (bool, error) {
-		st, err := u.cluster.Status(ctx, &v1.ClusterStatusRequest{})
-		return st.GetStateVersion() >= u.target.stateVersion, err
-	}); err != nil {
-		return nil, err
-	}
-	return u.survey(ctx)
-}
-
 // roll uploads the archive and rolls it out.
-func (u *nodeUpgrade) roll(ctx context.Context, st *v1.ClusterStatusResponse, nodes []*v1.Node) (_ *v1.Rollout, err error) {
+func (u *nodeUpgrade) roll(ctx context.Context, nodes []*v1.Node) (_ *v1.Rollout, err error) {
 	r := &v1.Rollout{Kind: rollout.Upgrade, State: rollout.Running, Target: u.target.message(), Limits: u.Limits(len(nodes))}
 	for _, n := range nodes {
 		r.Nodes = append(r.Nodes, &rollout.Step{Name: n.GetName(), Phase: rollout.Pending})
 	}
 	outdated := u.outdated(nodes)
 	needed := len(outdated) > 0
-	if !needed && len(nodes) > 0 && hasRollouts(st) {
+	if !needed && len(nodes) > 0 {
 		if needed, err = u.mustTakeOver(ctx, r); err != nil {
 			return nil, err
 		}
@@ -158,10 +122,6 @@ func (u *nodeUpgrade) roll(ctx context.Context, st *v1.ClusterStatusResponse, no
 	keepNeededBinaries(r.Target, outdated)
 	if r.Target.Release, err = u.upload(ctx, slices.Sorted(maps.Keys(r.Target.Others))); err != nil {
 		return nil, err
-	}
-	if !hasRollouts(st) {
-		r.Target.Netboot = false
-		return r, u.drive(ctx, r)
 	}
 	r, err = u.rollouts.Start(ctx, &v1.StartRolloutRequest{Nodes: Names(nodes), Target: r.Target, Limits: r.Limits, Reason: "upgrade to " + u.target.name()})
 	if err != nil || u.Detach {
@@ -205,31 +165,22 @@ func stepsByNode(r *v1.Rollout) map[string]*rollout.Step {
 	return steps
 }
 
-// finish deals with what remains on the upgraded nodes: the drain of an interrupted command, and the optional binaries
-// that an agent of release 0.2 did not report.
-func (u *nodeUpgrade) finish(ctx context.Context, st *v1.ClusterStatusResponse, r *v1.Rollout) error {
+// reportMissingBinaries names the optional binaries that upgraded nodes have, but the target lacks.
+func (u *nodeUpgrade) reportMissingBinaries(ctx context.Context, r *v1.Rollout) error {
 	list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
 	if err != nil {
 		return err
 	}
 	steps := stepsByNode(r)
-	var again []*v1.Node
 	for _, n := range list.GetNodes() {
 		if steps[n.Name].GetPhase() != rollout.Done {
 			continue
 		}
-		if err := u.endOwnDrain(ctx, n); err != nil {
-			return err
-		}
 		if missing := u.target.missingBinaries(n); len(missing) > 0 {
 			fmt.Fprintf(u.Progress, "%s: did not upgrade %s; to upgrade them too, put the new binaries next to %s\n", n.Name, strings.Join(missing, ", "), u.target.programs.Engine)
 		}
-		if len(rollout.OutdatedBinaries(u.target.message(), n.Program)) > 0 {
-			again = append(again, n)
-		}
 	}
-	_, err = u.roll(ctx, st, again)
-	return err
+	return nil
 }
 
 // result fails if a node that the user named does not run the target. outdated are the nodes that lacked it at first.
