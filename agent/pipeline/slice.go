@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/agent/hardware"
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/migrate"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/internal/slurm/job/cores"
 	"github.com/runink/runink/slice/keeper"
@@ -72,6 +73,14 @@ func (t pipelineSlice) Launch(ctx context.Context, assignment *apiv1.SliceAssign
 	if err != nil {
 		return nil, err
 	}
+	var planArgs []string
+	if migrate.IsPairwise(assignment) && !cache.HasOwnBinary(bundle) {
+		file, err := t.runner.Cache.ConvertedPlan(bundle)
+		if err != nil {
+			return nil, err
+		}
+		assignment, planArgs = migrate.Links(assignment), []string{"-plan", file}
+	}
 	var files []*os.File
 	defer func() {
 		for _, f := range files {
@@ -112,6 +121,7 @@ func (t pipelineSlice) Launch(ctx context.Context, assignment *apiv1.SliceAssign
 		spec.Egress = slicechan.FirstFD + len(files) - 1
 	}
 	ls := t.launchSpec(assignment, spec, bundle)
+	ls.Args = append(ls.Args, planArgs...)
 	if ls.Limits.FileBytes, err = t.fileLimit(assignment.GetLimits().GetDisk()); err != nil {
 		return nil, err
 	}

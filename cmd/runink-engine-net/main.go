@@ -9,7 +9,6 @@ import (
 
 	"github.com/runink/runink/internal/data/firstrows"
 	"github.com/runink/runink/internal/data/rewrite"
-	"github.com/runink/runink/pipeline/edge/pairwise/grpcedge"
 	"github.com/runink/runink/pipeline/edge/tlslink"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/llm/chat"
@@ -26,7 +25,7 @@ func main() {
 	case len(os.Args) == 2 && os.Args[1] == rewrite.Command:
 		err = rewrite.Serve(rewriter.Rewrite)
 	default:
-		os.Exit(runtime.Main(runtime.Bundle{Program: stock.Program(), Links: tlslink.Network{}, Pairwise: grpcedge.Network{}, Tasks: tasknet.Listen, Models: chat.New}))
+		os.Exit(runtime.Main(runtime.Bundle{Program: stock.Program(), Links: tlslink.Network{}, Tasks: tasknet.Listen, Models: chat.New}))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

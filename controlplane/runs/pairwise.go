@@ -7,6 +7,7 @@ import (
 )
 
 // pairwiseEdgesOf is linksOf for a run that is not model.Spec.Linked, in which every edge is a connection.
+// The programs in bundles of plan versions 1 to 3 need that form. For the built-in engine, the agent applies migrate.Links.
 func pairwiseEdgesOf(tables *model.Cache, v barn.View, spec *model.Spec, slice string) (ends []*apiv1.EdgeEnd, err error) {
 	for _, e := range spec.Edges {
 		peer, outgoing := "", false

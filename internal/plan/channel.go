@@ -13,10 +13,10 @@ const channelShift = 20
 // copy of the consumer, and is described by an Edge that has Copy and ToCopy set. The channels are ordered by Copy
 // and then by ToCopy. Their IDs are unique in the plan, and the first channel has the ID of the edge.
 //
-// An edge within a slice is its own only channel.
+// An edge within a slice is its own only channel. The plan must not have an edge that IsExtraCopy.
 func (p *Plan) Channels(e *Edge) iter.Seq[Edge] {
 	return func(yield func(Edge) bool) {
-		if !e.Remote || p.Pairwise() {
+		if !e.Remote {
 			yield(*e)
 			return
 		}

@@ -2,11 +2,13 @@ package plan
 
 import "fmt"
 
-// This file holds what only plan versions 1 to 3 need. Such a plan lists every channel as an edge of its own. The
+// This file reads the stored plans of versions 1 to 3. Such a plan lists every channel as an edge of its own. The
 // edges of one producer are adjacent and ordered by ToCopy, and the producers are ordered by Copy.
+//
+// The control plane needs these edges, because the program in a bundle with Go steps knows them by their IDs. The
+// built-in engine gets the result of migrate.Plan instead.
 
-// Pairwise reports whether the plan lists each pair of copies as an edge. Every slice of such a plan is a process,
-// and every edge between slices is a connection (see package pairwise).
+// Pairwise reports whether the plan lists each pair of copies as an edge. Every slice of such a plan is a process.
 func (p *Plan) Pairwise() bool { return p.Version < 4 }
 
 // IsExtraCopy reports whether e repeats an earlier edge of a pairwise plan. The two edges then connect the same

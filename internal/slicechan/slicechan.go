@@ -72,7 +72,7 @@ type Up struct {
 // Hello is the first message from a new agent. It asks the slice to resend all unacknowledged messages.
 type Hello struct {
 	Agent string `json:"agent"` // random ID of the agent process, for logs
-	// Transfers is true if the agent answers a TransferRequest, which release 0.4 does not.
+	// Transfers is always true. The programs in stored bundles send no TransferRequest without it.
 	Transfers bool `json:"transfers,omitempty"`
 	// StoresParts is true if such a request may have a Part.
 	StoresParts bool `json:"stores_parts,omitempty"`
@@ -171,10 +171,10 @@ type Scratch struct {
 }
 
 // Edge is this process's end of a connection to another process. The connection is a link, which carries all rows
-// between the two. In a plan.Plan.Pairwise plan it carries one edge of the plan, whose ID it has.
+// between the two. For the program in a bundle of plan version 1 to 3, it carries one edge of the plan, whose ID it has.
 type Edge struct {
 	ID  int  `json:"id"`
-	Out bool `json:"out"` // true at the end that connects, which in a pairwise plan is the producer
+	Out bool `json:"out"` // true at the end that connects, which for such a program is the producer
 	// Peer is the Spec.Slice of the process at the other end.
 	Peer string `json:"peer"`
 	// Members lists the slices in that process with which this process exchanges rows over a link.

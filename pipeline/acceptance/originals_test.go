@@ -3,8 +3,6 @@ package acceptance
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -19,14 +17,9 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/freeport"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/slicechan"
-	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/edge"
-	"github.com/runink/runink/pipeline/edge/pairwise"
-	"github.com/runink/runink/pipeline/edge/pairwise/grpcedge"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/exchange"
 	"github.com/runink/runink/pipeline/engine/files"
@@ -109,20 +102,20 @@ func TestOriginalsInOtherSlices(t *testing.T) {
 		if multiSlice.err != nil || !slices.Equal(multiSlice.rows, singleSlice.rows) || !slices.Equal(withoutPositions(multiSlice.deadLetters), want) {
 			t.Errorf("the multi-slice run (%d rows, %d dead letters, error %v) differs from the single-slice run", len(multiSlice.rows), len(multiSlice.deadLetters), multiSlice.err)
 		}
-		for name, connect := range map[string]connectEdge{"link": linkEdge, "socket": socketEdge, "grpc": grpcEdge, "older consumer": oneWayEdge} {
+		for name, connect := range map[string]connectEdge{"link": linkEdge, "one way": oneWayEdge} {
 			t.Run(fmt.Sprint(name, "/", interval), func(t *testing.T) {
 				deadLetters, sent, err := runSlices(t, dir, connect, &files.FileSource{Path: filepath.Join(dir, "in/*.parquet"), Dir: dir})
 				if err != nil || !slices.Equal(withoutPositions(deadLetters), want) {
 					t.Fatalf("got %d dead letters, want the same %d as the single-slice run (error: %v)", len(deadLetters), len(want), err)
 				}
 				// On each of the three edges, a row has at most three numbers and its offset.
-				if cheap := sent < originalRows*3*32; cheap != (interval > 7 && name != "older consumer") {
+				if cheap := sent < originalRows*3*32; cheap != (interval > 7 && name != "one way") {
 					t.Errorf("the edges carried %d bytes; want under %d exactly when originals are fetched on request", sent, originalRows*3*32)
 				}
 			})
 		}
 		t.Run(fmt.Sprint("object store/", interval), func(t *testing.T) {
-			deadLetters, _, err := runSlices(t, dir, socketEdge, rangeSource{&files.FileSource{Path: filepath.Join(dir, "in/*.parquet"), Dir: dir}})
+			deadLetters, _, err := runSlices(t, dir, linkEdge, rangeSource{&files.FileSource{Path: filepath.Join(dir, "in/*.parquet"), Dir: dir}})
 			if err != nil || !slices.Equal(withoutPositions(deadLetters), want) {
 				t.Fatalf("got %d dead letters, want the same %d as the single-slice run (error: %v)", len(deadLetters), len(want), err)
 			}
@@ -141,7 +134,7 @@ func TestOriginalsOfOtherFormats(t *testing.T) {
 					t.Fatalf("got %d dead letters, %v; want at least %d", len(singleSlice.deadLetters), singleSlice.err, 3*(originalRows/interval))
 				}
 				write(t, dir, "p.dsl", strings.Replace(originalsPipeline(interval, true), "parquet", format, 1))
-				deadLetters, sent, err := runSlices(t, dir, socketEdge, &files.FileSource{Path: filepath.Join(dir, "in/*."+format), Dir: dir})
+				deadLetters, sent, err := runSlices(t, dir, linkEdge, &files.FileSource{Path: filepath.Join(dir, "in/*."+format), Dir: dir})
 				if err != nil || !slices.Equal(withoutPositions(deadLetters), withoutPositions(singleSlice.deadLetters)) {
 					t.Errorf("got %d dead letters, want the same %d as the single-slice run (error: %v)", len(deadLetters), len(singleSlice.deadLetters), err)
 				}
@@ -160,12 +153,12 @@ func TestOriginalOfAChangedFile(t *testing.T) {
 	if got := run(t, dir, originalsPipeline(7, true)); got.err != nil {
 		t.Fatal(got.err)
 	}
-	touchAtTheEnd := func(t *testing.T, h pairwise.Hello) (exchange.Sender, exchange.Receiver) {
-		s, r := socketEdge(t, h)
-		if h.Slice != "select" {
+	touchAtTheEnd := func(t *testing.T, id int, producer string) (exchange.Sender, exchange.Receiver) {
+		s, r := linkEdge(t, id, producer)
+		if producer != "select" {
 			return s, r
 		}
-		return &delayingProducer{Producer: s.(*pairwise.Producer), beforeLastSend: func() {
+		return &delayingProducer{duplexSender: s.(duplexSender), beforeLastSend: func() {
 			if err := os.Chtimes(filepath.Join(dir, "in/9.parquet"), time.Time{}, time.Unix(1, 0)); err != nil {
 				t.Error(err)
 			}
@@ -177,10 +170,15 @@ func TestOriginalOfAChangedFile(t *testing.T) {
 	}
 }
 
+type duplexSender interface {
+	exchange.Sender
+	RecvBack(context.Context) (frame.Back, error)
+}
+
 // delayingProducer holds back the last data frame until the source has closed its files. It then calls
 // beforeLastSend and sends the frame.
 type delayingProducer struct {
-	*pairwise.Producer
+	duplexSender
 	beforeLastSend func()
 	held           []byte
 }
@@ -198,11 +196,11 @@ func (p *delayingProducer) Send(ctx context.Context, f []byte) error {
 		}
 	case frame.Last:
 		p.beforeLastSend()
-		if err := p.Producer.Send(ctx, p.held); err != nil {
+		if err := p.duplexSender.Send(ctx, p.held); err != nil {
 			return err
 		}
 	}
-	return p.Producer.Send(ctx, f)
+	return p.duplexSender.Send(ctx, f)
 }
 
 // withoutPositions sorts dead letters and removes their file and offset, because only the source's slice knows the file
@@ -227,11 +225,11 @@ func (rangeSource) Range(_ context.Context, split files.Split, from, length int6
 	return io.NopCloser(bytes.NewReader(b[from : from+length])), nil
 }
 
-type connectEdge func(*testing.T, pairwise.Hello) (exchange.Sender, exchange.Receiver)
+type connectEdge func(t *testing.T, id int, producer string) (exchange.Sender, exchange.Receiver)
 
-func linkEdge(t *testing.T, h pairwise.Hello) (exchange.Sender, exchange.Receiver) {
+func linkEdge(t *testing.T, id int, _ string) (exchange.Sender, exchange.Receiver) {
 	producer, consumer := edge.NewLink(edge.Options{Pack: true}), edge.NewLink(edge.Options{})
-	s, r := producer.Sender(h.Edge), consumer.Receiver(h.Edge, 64<<10)
+	s, r := producer.Sender(id), consumer.Receiver(id, 64<<10)
 	a, b := net.Pipe()
 	var wg sync.WaitGroup
 	for link, c := range map[*edge.Link]net.Conn{producer: a, consumer: b} {
@@ -245,57 +243,11 @@ func linkEdge(t *testing.T, h pairwise.Hello) (exchange.Sender, exchange.Receive
 	return s, r
 }
 
-func socketEdge(t *testing.T, h pairwise.Hello) (exchange.Sender, exchange.Receiver) {
+// oneWayEdge returns an edge that cannot send messages back.
+func oneWayEdge(t *testing.T, id int, producer string) (exchange.Sender, exchange.Receiver) {
 	t.Helper()
-	a, b := net.Pipe()
-	var (
-		p       *pairwise.Producer
-		openErr error
-		wg      sync.WaitGroup
-	)
-	wg.Go(func() { p, openErr = pairwise.Open(t.Context(), t.Context(), a, h) })
-	c, err := pairwise.Accept(t.Context(), b, h)
-	wg.Wait()
-	if err != nil || openErr != nil {
-		t.Fatal(err, openErr)
-	}
-	t.Cleanup(p.Abort)
-	return p, c
-}
-
-// oneWayEdge returns an edge that cannot send messages back, like an edge to a node of an older release.
-func oneWayEdge(t *testing.T, h pairwise.Hello) (exchange.Sender, exchange.Receiver) {
-	t.Helper()
-	s, r := socketEdge(t, h)
+	s, r := linkEdge(t, id, producer)
 	return struct{ exchange.Sender }{s}, struct{ exchange.Receiver }{r}
-}
-
-func grpcEdge(t *testing.T, h pairwise.Hello) (exchange.Sender, exchange.Receiver) {
-	t.Helper()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	ca, err := pki.NewSliceAuthority("test", time.Now())
-	check(err)
-	key, err := pki.NewKey()
-	check(err)
-	cert, err := ca.IssueSlice(pki.SliceID{Run: h.Run, Slice: h.Slice, Epoch: h.Epoch}, key.Public(), time.Now(), time.Hour)
-	check(err)
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	check(err)
-	id := pairwise.Endpoint{Cert: pki.EncodeCerts(cert), Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), CA: pki.EncodeCerts(ca.Cert())}
-	addr, err := freeport.Loopback()
-	check(err)
-	uri := slicechan.SliceURI(h.Run, h.Slice, h.Epoch)
-	l, err := grpcedge.Network{}.Listen(t.Context(), addr, id, []pairwise.Peer{{Hello: h, URI: uri}})
-	check(err)
-	t.Cleanup(func() { check(l.Close()) })
-	s, err := grpcedge.Network{}.Dial(t.Context(), t.Context(), addr, id, h, uri)
-	check(err)
-	return s, l.Receiver(h.Edge)
 }
 
 // countingReceiver counts the bytes received on an edge, and forwards the messages that are sent back.
@@ -336,7 +288,7 @@ func runSlices(t *testing.T, dir string, connect connectEdge, source files.Sourc
 	for _, e := range p.Edges {
 		if e.Remote {
 			from := p.Slices[slices.IndexFunc(p.Slices, func(s plan.Slice) bool { return slices.Contains(s.Blocks, e.From) })]
-			s, r := connect(t, pairwise.Hello{Run: "r", Edge: e.ID, Epoch: 1, Slice: from.Name})
+			s, r := connect(t, e.ID, from.Name)
 			send[e.ID], receive[e.ID] = s, countingReceiver{r, &edgeBytes}
 		}
 	}

@@ -105,7 +105,7 @@ func extract(t *testing.T, path, digest string) string {
 	if b.Digest != digest {
 		t.Errorf("Bundle returned digest %s, but Read returned %s", digest, b.Digest)
 	}
-	for _, want := range []string{"example.com/flights", gomod.Engine, gomod.SDK, "google.golang.org/grpc"} {
+	for _, want := range []string{"example.com/flights", gomod.Engine, gomod.SDK} {
 		if !strings.Contains(string(b.SBOM), want) {
 			t.Errorf("the SBOM does not list %s", want)
 		}

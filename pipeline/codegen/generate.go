@@ -90,10 +90,7 @@ func (g *generator) main() error {
 		}
 	}
 	g.line("os.Exit(%s.Main(runtime.Bundle{\nPlan: planJSON,\nProgram: program,", g.importRunink("pipeline/runtime"))
-	switch remote := slices.ContainsFunc(g.plan.Edges, func(e plan.Edge) bool { return e.Remote }); {
-	case remote && g.plan.Pairwise():
-		g.line("Pairwise: %s.Network{},", g.importRunink("pipeline/edge/pairwise/grpcedge"))
-	case remote:
+	if slices.ContainsFunc(g.plan.Edges, func(e plan.Edge) bool { return e.Remote }) {
 		g.line("Links: %s.Network{},", g.importRunink("pipeline/edge/tlslink"))
 	}
 	if _, whyNot := g.plan.TaskSlices(); whyNot == "" {

@@ -198,8 +198,7 @@ func TestFlights(t *testing.T) {
 }
 
 // checkInit limits the work that a bundle's program does before main. It measures allocations, because a time limit
-// would depend on the machine. The largest allocation in Runink's own code is the frame checksum table, and gRPC and
-// its dependencies account for most of the rest.
+// would depend on the machine. The largest allocation in Runink's own code is the frame checksum table.
 func checkInit(t *testing.T, bin string) {
 	t.Helper()
 	cmd := exec.Command(bin, "plan")

@@ -91,9 +91,8 @@ func (w *worker) capture(e *edge, rows *vector.Batch) error {
 
 // captureSlot collects the rows of one chunk.
 type captureSlot struct {
-	encoding shuffle.Encoding
-	block    []byte
-	size     shuffle.Size
+	block []byte
+	size  shuffle.Size
 	// pending collects small batches that have the same label.
 	pending vector.Batch
 	label   []byte
@@ -107,13 +106,13 @@ func (s *captureSlot) Reset() { s.block, s.size = s.block[:0], shuffle.Size{} }
 
 func (s *captureSlot) encodePending() {
 	if s.pending.Len > 0 {
-		s.block = s.encoding.AppendBatch(s.block, s.label, &s.pending, vector.Rows(s.pending.Len))
+		s.block = shuffle.AppendBatch(s.block, s.label, &s.pending, vector.Rows(s.pending.Len))
 		s.pending.Clear()
 	}
 }
 
 func (x *captureExit) slot() slot {
-	s := &captureSlot{encoding: x.task.encoding()}
+	s := &captureSlot{}
 	if x.newFilter != nil {
 		s.filter = x.newFilter()
 	}
@@ -160,7 +159,7 @@ func (x *captureExit) add(w *worker, s *captureSlot, rows *vector.Batch) error {
 		}
 	} else {
 		s.encodePending()
-		s.block = s.encoding.AppendBatch(s.block, s.label, rows, vector.Rows(rows.Len))
+		s.block = shuffle.AppendBatch(s.block, s.label, rows, vector.Rows(rows.Len))
 	}
 	return w.limiter.add(w.res, len(s.block)-before)
 }

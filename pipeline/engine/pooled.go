@@ -144,7 +144,7 @@ func (t *taskRun) spread(b *block) error {
 			}
 			var size shuffle.Size
 			size.Add(batch, rows)
-			encoded = t.encoding().AppendBatch(encoded[:0], label, batch, rows)
+			encoded = shuffle.AppendBatch(encoded[:0], label, batch, rows)
 			if err := write(partition, encoded, size); err != nil {
 				return err
 			}

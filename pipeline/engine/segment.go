@@ -238,9 +238,7 @@ func (t *taskRun) captureOutput(ctx context.Context, b *block) error {
 
 func (t *taskRun) newOutputExit(b *block, out *files.Output) *outputExit {
 	x := &outputExit{enc: out.Encoder, to: t.appender(ChannelOutput.Of(b.Number))}
-	if t.Compact {
-		x.early = t.newEarlyEncoder(b, out, x.add)
-	}
+	x.early = t.newEarlyEncoder(b, out, x.add)
 	t.flushes = append(t.flushes, x.flush)
 	return x
 }

@@ -44,8 +44,8 @@ func (f planFiles) Bytes(source *plan.Block) int64 {
 	return max(knownSize(splits), -1)
 }
 
-// readOnce is the size of a source that only one process can read. A coordinator of release 0.4 sends -1 instead, and
-// its tasks expect no further stages after such a source (taskpieces.go).
+// readOnce is the size of a source that only one process can read. Further stages follow such a source
+// (taskpieces.go), unlike one of the unknown size -1.
 const readOnce = -2
 
 // knownSize returns the total size of the splits, or readOnce.

@@ -130,8 +130,6 @@ type Task struct {
 	// Channel is the input of the kinds that name it. For a TaskRun that starts at a step, it is ChannelLeft,
 	// ChannelState, ChannelMerged or ChannelEdge.
 	Channel Channel `json:",omitempty"`
-	// Compact lets the task write its outputs in smaller forms, which a process of release 0.4 cannot read.
-	Compact bool `json:",omitempty"`
 	// Partitions is the number of partitions to write.
 	Partitions int `json:",omitempty"`
 	// PieceBytes makes a TaskRun write its rows in pieces of this size. Channels are the outputs of a TaskPiece.
@@ -344,10 +342,8 @@ func (t *taskRun) appender(c Channel) shuffle.Appender {
 	}
 }
 
-func (t *taskRun) encoding() shuffle.Encoding { return shuffle.Encoding{SharesTexts: t.Compact} }
-
 func (t *taskRun) rowWriter(c Channel) *shuffle.RowWriter {
-	w := &shuffle.RowWriter{To: t.appender(c), Encoding: t.encoding()}
+	w := &shuffle.RowWriter{To: t.appender(c)}
 	t.flushes = append(t.flushes, w.Flush)
 	return w
 }
@@ -359,7 +355,7 @@ func (t *taskRun) rowSink(c Channel) operator.Sink {
 }
 
 func (t *taskRun) partitioner(c Channel, route shuffle.Router) *shuffle.Partitioner {
-	p := shuffle.NewPartitioner(t.appender(c), t.encoding(), t.Partitions, route)
+	p := shuffle.NewPartitioner(t.appender(c), t.Partitions, route)
 	t.flushes = append(t.flushes, p.Flush)
 	return p
 }

@@ -2,8 +2,8 @@ package engine
 
 import "testing"
 
-// A worker may get its tasks from a coordinator of release 0.4, which has ten kinds of channel.
-func TestChannelNumbersOfTheRelease(t *testing.T) {
+// The processes of a run may belong to two releases, so the numbers of channels are part of their protocol.
+func TestChannelNumbers(t *testing.T) {
 	seen := map[Channel]bool{}
 	for kind := ChannelLeft; kind <= ChannelPieces; kind++ {
 		for _, number := range []int{0, 1, 7, 100_000} {

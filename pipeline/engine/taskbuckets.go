@@ -38,7 +38,7 @@ func (t *taskRun) stateSink(b *block) operator.Sink {
 		return t.rowSink(state)
 	}
 	byKey := shuffle.ByHash(hashKeys(b, ChannelState), buckets.Count)
-	out := shuffle.NewPartitioner(t.appender(state), t.encoding(), 1+buckets.Count, func(partitions []int32, rows *vector.Batch) {
+	out := shuffle.NewPartitioner(t.appender(state), 1+buckets.Count, func(partitions []int32, rows *vector.Batch) {
 		byKey(partitions, rows)
 		for i := range partitions {
 			partitions[i]++

@@ -123,7 +123,7 @@ func (t *taskRun) withRowIDs(join operator.Matcher, to operator.Sink) operator.S
 
 // exportMatches makes the join at which the task starts write ChannelMatched.
 func (t *taskRun) exportMatches(b *block) {
-	out := shuffle.NewPartitioner(t.appender(ChannelMatched.Of(b.Number)), t.encoding(), t.RightGroups, func(groups []int32, ids *vector.Batch) {
+	out := shuffle.NewPartitioner(t.appender(ChannelMatched.Of(b.Number)), t.RightGroups, func(groups []int32, ids *vector.Batch) {
 		for i, id := range ids.Cols[0].N {
 			groups[i] = int32(id >> rowNumberBits)
 		}

@@ -118,7 +118,7 @@ func (r *ExampleResult) runQuery(p *plan.Plan, env *engine.Env, program engine.P
 		}
 		var inputs [2][]*vector.Batch
 		for _, e := range p.Edges {
-			if in := rows[e.From]; e.To == b.Name && !e.IsExtraCopy() && in != nil && in.Len > 0 {
+			if in := rows[e.From]; e.To == b.Name && in != nil && in.Len > 0 {
 				inputs[e.Input] = append(inputs[e.Input], in)
 			}
 		}

@@ -178,6 +178,9 @@ func extractSlice(p *plan.Plan, name string) (*Slice, error) {
 		if src == nil && dst == nil {
 			continue
 		}
+		if p.Edges[i].IsExtraCopy() {
+			return nil, errs.E(errs.Invalid, "prepare slice", "edge %d connects one pair of copies, so the plan has not been converted", i).WithHint("compile the pipeline again")
+		}
 		for c := range p.Channels(&p.Edges[i]) {
 			if src == nil && c.Remote && c.ToCopy == s.Copy || src != nil && (!c.Remote || c.Copy == s.Copy) {
 				s.addEdge(c, src, dst)

@@ -31,8 +31,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/internal/trust/seal"
-	"github.com/runink/runink/pipeline/edge/pairwise"
-	"github.com/runink/runink/pipeline/edge/pairwise/grpcedge"
+	"github.com/runink/runink/pipeline/edge"
 	"github.com/runink/runink/pipeline/edge/tlslink"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/runtime"
@@ -96,7 +95,7 @@ func newTestCA(t testing.TB) *testCA {
 	return &testCA{key, cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})}
 }
 
-func (a *testCA) issue(t testing.TB, uri string) pairwise.Endpoint {
+func (a *testCA) issue(t testing.TB, uri string) edge.TLS {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -118,7 +117,7 @@ func (a *testCA) issue(t testing.TB, uri string) pairwise.Endpoint {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return pairwise.Endpoint{
+	return edge.TLS{
 		Cert: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
 		Key:  pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: kder}), CA: a.pem,
 	}
@@ -195,7 +194,7 @@ func (n *node) start(ctx context.Context) func() map[string]*result {
 		}
 		agent := slicechan.NewConn(a)
 		wg.Go(func() {
-			r.err = runtime.Slice(ctx, runtime.Config{Load: n.load, Links: tlslink.Network{}, Pairwise: grpcedge.Network{}, Tasks: n.worker, KeepLimits: true}, slicechan.NewConn(b))
+			r.err = runtime.Slice(ctx, runtime.Config{Load: n.load, Links: tlslink.Network{}, Tasks: n.worker, KeepLimits: true}, slicechan.NewConn(b))
 		})
 		wg.Go(func() {
 			defer agent.Close()
@@ -275,7 +274,7 @@ func (n *node) addSlice(spec *slicechan.Spec, s *plan.Slice, outputs map[string]
 	}
 }
 
-// connect adds a link for each pair of processes that exchange rows or, in a pairwise plan, a connection for each edge.
+// connect adds a link for each pair of processes that exchange rows.
 func (n *node) connect(specs map[string]*slicechan.Spec, addr map[string]string) {
 	linked := map[[2]string]bool{}
 	for _, e := range n.plan.Edges {
@@ -288,7 +287,7 @@ func (n *node) connect(specs map[string]*slicechan.Spec, addr map[string]string)
 			if from == to || linked[pair] {
 				continue
 			}
-			linked[pair] = !n.plan.Pairwise()
+			linked[pair] = true
 			out, in := slicechan.Edge{ID: c.ID, Out: true, Peer: to}, slicechan.Edge{ID: c.ID, Peer: from}
 			for _, s := range n.plan.Slices {
 				switch n.hostOf(s.Name) {

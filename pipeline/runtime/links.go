@@ -25,14 +25,6 @@ const (
 	sendQueue = 4 << 20
 )
 
-// connections are the edges between a process and the other processes of its run.
-type connections interface {
-	// close ends the connections after all slices of the process have succeeded.
-	close(ctx context.Context) error
-	// abort closes the connections abruptly, so that the peers fail immediately instead of timing out.
-	abort()
-}
-
 // links holds the running links of a process.
 type links struct {
 	listener edge.Listener // nil if no peer connects from another node
@@ -40,6 +32,7 @@ type links struct {
 	wg       sync.WaitGroup
 }
 
+// close ends the links after all slices of the process have succeeded.
 func (l *links) close(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { l.stop(context.Cause(ctx)) })()
 	l.wg.Wait()
@@ -51,6 +44,7 @@ func (l *links) close(ctx context.Context) error {
 	return err
 }
 
+// abort closes the links abruptly, so that the peers fail immediately instead of timing out.
 func (l *links) abort() {
 	l.stop(errs.E(errs.Unavailable, "exchange rows", "the slice has failed"))
 	_ = l.close(context.Background()) // the slice has already reported its failure

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/edge"
-	"github.com/runink/runink/pipeline/edge/pairwise"
 	"github.com/runink/runink/pipeline/edge/tlslink"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -19,13 +19,13 @@ import (
 func TestLinkIdentity(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	ctx, ca, addr := t.Context(), newTestCA(t), freeAddress(t)
-	l, err := tlslink.Network{}.Listen(ctx, addr, linkIdentity(ca.issue(t, uri("sum", 5))), []string{uri("read", 5)})
+	l, err := tlslink.Network{}.Listen(ctx, addr, ca.issue(t, uri("sum", 5)), []string{uri("read", 5)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 	dial := func(ctx context.Context, issuer *testCA, self, peer string) (edge.Conn, error) {
-		id := linkIdentity(issuer.issue(t, self))
+		id := issuer.issue(t, self)
 		id.CA = ca.pem
 		return tlslink.Network{}.Dial(ctx, addr, id, peer)
 	}
@@ -67,4 +67,4 @@ func TestLinkIdentity(t *testing.T) {
 	}
 }
 
-func linkIdentity(e pairwise.Endpoint) edge.TLS { return edge.TLS{Cert: e.Cert, Key: e.Key, CA: e.CA} }
+func uri(slice string, epoch uint64) string { return slicechan.SliceURI("r1", slice, epoch) }

@@ -36,7 +36,6 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/edge"
-	"github.com/runink/runink/pipeline/edge/pairwise"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/pipeline/local"
@@ -51,10 +50,8 @@ type Bundle struct {
 	Plan []byte
 	// Program holds the formats and the Go steps.
 	Program engine.Program
-	// Links connects processes on different nodes, and Pairwise does so for a plan.Plan.Pairwise plan. Each is nil if
-	// the plan cannot need it.
-	Links    edge.Network
-	Pairwise pairwise.Network
+	// Links connects processes on different nodes. It is nil if the plan cannot need it.
+	Links edge.Network
 	// Tasks connects a coordinator and its workers. It is nil if the plan cannot have them.
 	Tasks tasks.Listen
 	// Models creates the session for @llm steps. It is nil if the plan cannot have such steps.
@@ -164,7 +161,7 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 		}
 		log := slog.New(slog.NewJSONHandler(os.Stderr, nil))
 		load := func(slice string) (*plan.Plan, engine.Program, error) { return b.loadPart(*planFile, slice) }
-		return Slice(ctx, Config{Load: load, Links: b.Links, Pairwise: b.Pairwise, Tasks: b.Tasks, Models: b.Models, Log: log}, slicechan.NewConn(f))
+		return Slice(ctx, Config{Load: load, Links: b.Links, Tasks: b.Tasks, Models: b.Models, Log: log}, slicechan.NewConn(f))
 	}
 	p, program, err := b.load(*planFile)
 	if err != nil {

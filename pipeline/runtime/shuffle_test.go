@@ -12,7 +12,8 @@ import (
 	"github.com/runink/runink/pipeline/engine/stock"
 )
 
-// Every slice reads only its part of the plan and connects to each copy of the next step.
+// Every slice reads only its part of the plan and connects to each copy of the next step. Tasks cannot divide a
+// plan with a sample, so its @parallel steps have copies.
 func TestShuffleBetweenNodes(t *testing.T) {
 	dir := t.TempDir()
 	var rows, want strings.Builder
@@ -33,6 +34,8 @@ func TestShuffleBetweenNodes(t *testing.T) {
 @step("join", with="rows", on="last=n", kind=semi) @parallel(3)
 
 @step("sort", by=[key]) @parallel(2)
+
+@step("sample", fraction=1)
 
 @sink("file://out.jsonl", on_error=fail)
 `))
@@ -55,7 +58,6 @@ func TestShuffleBetweenNodes(t *testing.T) {
 		{"a process for each slice", p, nil, true, 9},
 		{"shared processes on three nodes", p, shared, true, 3},
 		{"shared processes on one node", p, shared, false, 3},
-		{"a bundle of the previous release", asPairwise(t, p), nil, true, 9},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			n := &node{t: t, plan: tc.plan, dir: dir, run: "r1", epoch: 1, remote: tc.remote, hosts: tc.hosts, ca: newTestCA(t), program: stock.Program(), parts: func(string) bool { return true }}
@@ -74,20 +76,4 @@ func TestShuffleBetweenNodes(t *testing.T) {
 			}
 		})
 	}
-}
-
-// asPairwise returns the plan in the form of version 3, with an edge for each channel.
-func asPairwise(t *testing.T, p *plan.Plan) *plan.Plan {
-	old := *p
-	old.Version, old.Edges = 3, nil
-	for i := range p.Edges {
-		for c := range p.Channels(&p.Edges[i]) {
-			c.ID = len(old.Edges)
-			old.Edges = append(old.Edges, c)
-		}
-	}
-	if err := old.Validate(); err != nil {
-		t.Fatal(err)
-	}
-	return &old
 }

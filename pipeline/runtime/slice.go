@@ -22,7 +22,6 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/internal/trust/seal"
 	"github.com/runink/runink/pipeline/edge"
-	"github.com/runink/runink/pipeline/edge/pairwise"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/exchange"
 	"github.com/runink/runink/pipeline/engine/files"
@@ -41,12 +40,11 @@ const connectTimeout = 2 * time.Minute
 type Config struct {
 	// Load returns the plan and the program that runs it. If slice is not empty, it may return only the part of the
 	// plan that the slice needs.
-	Load     func(slice string) (*plan.Plan, engine.Program, error)
-	Links    edge.Network                // nil if this binary cannot link processes on different nodes
-	Pairwise pairwise.Network            // the same for a pairwise plan
-	Tasks    tasks.Listen                // nil if this binary cannot be a coordinator or a worker
-	Models   func(llm.Setup) llm.Session // nil if this binary cannot query models
-	Log      *slog.Logger
+	Load   func(slice string) (*plan.Plan, engine.Program, error)
+	Links  edge.Network                // nil if this binary cannot link processes on different nodes
+	Tasks  tasks.Listen                // nil if this binary cannot be a coordinator or a worker
+	Models func(llm.Setup) llm.Session // nil if this binary cannot query models
+	Log    *slog.Logger
 	// KeepLimits leaves the process's GOMAXPROCS and memory limit unchanged. It is for tests that run several slices
 	// in one process.
 	KeepLimits bool
@@ -168,7 +166,7 @@ type slice struct {
 	plan           *plan.Plan
 	inputs         map[string]inputFile // by block
 	outputs        map[string]*os.File
-	edges          connections
+	edges          *links
 	tokens         *tokenCache
 	stepsUseEgress bool // the steps use the egress socket, so connectors do not
 
@@ -201,9 +199,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	s.applyLimits()
 	var program engine.Program
 	part := plannedName(s.spec)
-	if len(s.spec.Copies) > 0 {
-		// Load the entire plan. Scaling renumbers the edges, so the part of the plan that the node prepared for this
-		// slice no longer applies.
+	if len(s.spec.Copies) > 0 { // Scaled needs the entire plan.
 		part = ""
 	}
 	if s.plan, program, err = s.cfg.Load(part); err != nil {
@@ -324,12 +320,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 func (s *slice) runWhole(ctx context.Context, jobs ...engine.Job) (_ *slicechan.Done, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	if s.plan.Pairwise() {
-		s.edges, err = s.openPairwise(ctx, &jobs[0])
-	} else {
-		s.edges, err = s.openLinks(ctx, fail, jobs)
-	}
-	if err != nil {
+	if s.edges, err = s.openLinks(ctx, fail, jobs); err != nil {
 		return nil, err
 	}
 	members := memberRuns{s.plan, make([]*engine.Run, len(jobs))}

@@ -88,10 +88,9 @@ func checkDone(t *testing.T, p *plan.Plan, got map[string]*result, want map[stri
 
 // transports lists the ways in which two processes can be connected.
 var transports = []struct {
-	name    string
-	version int
-	remote  bool
-}{{"link on a node", plan.Version, false}, {"link between nodes", plan.Version, true}, {"pairwise on a node", 3, false}, {"pairwise between nodes", 3, true}}
+	name   string
+	remote bool
+}{{"link on a node", false}, {"link between nodes", true}}
 
 func TestSlicesEqualLocalRun(t *testing.T) {
 	p := enginetest.Pipeline(true, "jsonl")
@@ -99,7 +98,6 @@ func TestSlicesEqualLocalRun(t *testing.T) {
 	want := runLocal(t, p, dir)
 	for _, transport := range transports {
 		t.Run(transport.name, func(t *testing.T) {
-			p.Version = transport.version
 			n := &node{t: t, plan: p, dir: dir, run: "r1", epoch: 3, remote: transport.remote, ca: newTestCA(t)}
 			checkDone(t, p, n.start(t.Context())(), want)
 		})
@@ -391,7 +389,6 @@ func TestRegionRestartsWithHigherEpoch(t *testing.T) {
 	dir := withData(t, 30000)
 	want := runLocal(t, p, dir)
 	for _, transport := range transports {
-		p.Version = transport.version
 		ca := newTestCA(t)
 		n := &node{t: t, plan: p, dir: dir, run: "r1", epoch: 1, remote: transport.remote, ca: ca}
 		var once sync.Once

@@ -136,10 +136,7 @@ func (l *transferLink) transfer(ctx context.Context, req slicechan.TransferReque
 }
 
 func (l *transferLink) askAgent(ctx context.Context, req slicechan.TransferRequest, use func(pipe *os.File) error) error {
-	id, inbox, err := l.open()
-	if err != nil {
-		return err
-	}
+	id, inbox := l.open()
 	defer l.close(id, inbox)
 	req.ID = id
 	if err := l.conn.Send(slicechan.Up{Transfer: &req}); err != nil {
@@ -156,15 +153,12 @@ func (l *transferLink) askAgent(ctx context.Context, req slicechan.TransferReque
 	return nil
 }
 
-func (l *transferLink) open() (id uint64, inbox chan received, _ error) {
+func (l *transferLink) open() (id uint64, inbox chan received) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.hello != nil && !l.hello.Transfers {
-		return 0, nil, errs.E(errs.Unavailable, opTransfer, "the node's agent has been replaced by an earlier release")
-	}
 	l.lastID++
 	l.inboxes[l.lastID] = make(chan received, 1)
-	return l.lastID, l.inboxes[l.lastID], nil
+	return l.lastID, l.inboxes[l.lastID]
 }
 
 func (l *transferLink) close(id uint64, inbox chan received) {

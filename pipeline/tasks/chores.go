@@ -48,13 +48,13 @@ type chore struct {
 
 func (job *chore) succeeded() bool { return job.err == nil && job.failure == nil }
 
-var errNoChores = errors.New("it has left the run, or runs another release")
+var errNoChores = errors.New("it has left the run")
 
 // doChores does chores concurrently, and waits for them. No task may be running.
 func (c *Coordinator) doChores(chores []*chore) {
 	var calls sync.WaitGroup
 	for _, job := range chores {
-		if job.member.gone || job.member.Description.Protocol != protocol {
+		if job.member.gone {
 			job.err = errNoChores
 			continue
 		}

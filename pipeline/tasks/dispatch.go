@@ -17,10 +17,8 @@ func (c *Coordinator) add(s *stage) error {
 	s.number, s.remaining, s.began, s.locations = len(c.stages), len(s.tasks), time.Now(), map[engine.Channel]*Locations{}
 	s.exclusive = s.exclusive || s.pinned()
 	s.volatile = s.volatile || s.exclusive // see engine.RunTask
-	isOneRelease := !slices.ContainsFunc(c.slices, func(sl *planSlice) bool { return sl.home.Description.Protocol != protocol })
 	for i := range s.tasks {
 		s.tasks[i].Index, s.tasks[i].Count = i, len(s.tasks)
-		s.tasks[i].Compact = isOneRelease
 		c.numberWriter(s, i)
 	}
 	c.stages = append(c.stages, s)

@@ -60,6 +60,9 @@ func (c *Coordinator) describe(ctx context.Context, m *member, timeout time.Dura
 	for backoff := retry.Exponential(10*time.Millisecond, time.Second); err != nil && backoff.Wait(ctx) == nil; {
 		d, err = m.client.Describe(ctx)
 	}
+	if err == nil && d.Protocol != protocol {
+		err = fmt.Errorf("its engine speaks version %d of the task protocol, not %d", d.Protocol, protocol)
+	}
 	d.Slots = max(d.Slots, 1)
 	return d, err
 }
@@ -67,12 +70,8 @@ func (c *Coordinator) describe(ctx context.Context, m *member, timeout time.Dura
 // describeWorker is like describe, but fails if the run cannot use the worker.
 func (c *Coordinator) describeWorker(ctx context.Context, m *member) (Description, error) {
 	d, err := c.describe(ctx, m, connectTimeout)
-	switch {
-	case err != nil:
-	case c.sliceNamed(d.Slice) == nil:
+	if err == nil && c.sliceNamed(d.Slice) == nil {
 		err = fmt.Errorf("it runs the unknown slice %q", d.Slice)
-	case d.Protocol != protocol:
-		err = errors.New("its node runs another release")
 	}
 	return d, err
 }

@@ -273,7 +273,9 @@ func TestUnsplittable(t *testing.T) {
 			`@step("filter", name="high", from="orders", where="amount > 190")`, `@step("union", name="both", from=[low, high])`),
 	} {
 		c := &taskstest.Cluster{Workers: 1, Tasks: 4}
-		if r := run(t, compileIn(t, dir, dsl), dir, stock.Program(), c, 0); r.err != nil || !strings.Contains(c.Unsplittable, reason) {
+		p := compileIn(t, dir, dsl)
+		p.OrdersBranches, p.SamplesByFile = false, false // as in stored plans
+		if r := run(t, p, dir, stock.Program(), c, 0); r.err != nil || !strings.Contains(c.Unsplittable, reason) {
 			t.Errorf("Unsplittable = %q, %v; want %q", c.Unsplittable, r.err, reason)
 		}
 	}

@@ -66,7 +66,7 @@ type Description struct {
 	Diskless bool `json:",omitempty"`
 	// StoresParts is the result of engine.Job.StoresParts.
 	StoresParts bool `json:",omitempty"`
-	// Protocol is 0 in release 0.4, which would ignore the newer fields of a Request.
+	// Protocol must be the same in all processes of a run.
 	Protocol int `json:",omitempty"`
 }
 
@@ -118,7 +118,7 @@ type Request struct {
 	Exclusive bool `json:",omitempty"`
 	// ModelRequests is the number of requests that the task's @llm step may send at a time.
 	ModelRequests int `json:",omitempty"`
-	// Epoch is that of the coordinator. It is 0 in release 0.4.
+	// Epoch is that of the coordinator.
 	Epoch uint64 `json:",omitempty"`
 	// Chore replaces all other fields.
 	Chore *Chore `json:",omitempty"`

@@ -86,7 +86,6 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 			return errHomeLost(sl.home, err)
 		}
 		c.usable = append(c.usable, sl.home)
-		c.cfg.SavesWork = c.cfg.SavesWork && sl.home.Description.Protocol == protocol
 	}
 	c.self = c.members[c.local.cfg.Self]
 	c.takeOverSurvivors(ctx)
@@ -98,9 +97,6 @@ func (c *Coordinator) prepareSlices(ctx context.Context) (err error) {
 		job.Slice = sl.name
 		if sl.division, err = engine.Divide(ctx, job); err != nil {
 			return err
-		}
-		if sl.home.Description.Protocol != protocol { // It would divide some steps in another way.
-			sl.division.Unsplittable, sl.division.Stages = "its node runs another release", nil
 		}
 		job.SourceBytes = sl.division.SourceBytes
 		sl.first, sl.last = position, position+len(sl.division.Stages)

@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"math"
 	"slices"
 	"sync/atomic"
 
@@ -19,7 +18,7 @@ import (
 // Unlike those of a stagedSink, these stages read all outputs of the earlier tasks, even the empty ones. They therefore
 // stay valid if a repeated task produces other rows.
 //
-// Clients, masks and publishers, also those of earlier releases, expect each part to be a complete file, and concatenate
+// Clients, masks and publishers expect each part to be a complete file, and concatenate
 // them. A single Parquet file or an archive therefore has only one part, which the slice's home stores.
 type storedOutput struct {
 	engine.StoredOutputInfo
@@ -65,10 +64,7 @@ const maxCostlyBytes = 1 << 30
 
 // maxCollected returns the size of the largest output of a slice that the coordinator collects.
 func (c *Coordinator) maxCollected(sl *planSlice) int64 {
-	switch {
-	case sl.home.Description.Protocol != protocol: // It cannot run the other kinds of task.
-		return math.MaxInt64
-	case sl.hasGPUs || sl.closesSteps || sl.pool.HasEffects:
+	if sl.hasGPUs || sl.closesSteps || sl.pool.HasEffects {
 		return max(maxCostlyBytes, c.cfg.TaskBytes)
 	}
 	return c.cfg.TaskBytes
@@ -125,7 +121,7 @@ func (c *Coordinator) storeOutput(out *storedOutput) error {
 	out.store = &stage{name: "store " + out.Name, storesParts: home.Description.StoresParts}
 	ranges := []dataset{out.encoded.Parts}
 	if out.HasManyParts && out.store.storesParts {
-		// Readers of earlier releases have never had more parts than a step can have copies.
+		// An output has at most as many parts as a step can have copies.
 		ranges = c.split(out.encoded.Parts, max(c.cfg.TaskBytes, c.sizeOf(out.encoded.Parts).Bytes/plan.MaxCopies+1))
 	}
 	for _, r := range ranges {

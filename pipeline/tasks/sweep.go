@@ -33,7 +33,7 @@ type garbage struct {
 }
 
 func (m *member) discard(id shuffle.ID, bytes int64) {
-	if m != nil && !m.gone && m.Description.Protocol == protocol {
+	if m != nil && !m.gone {
 		m.garbage.ids, m.garbage.bytes = append(m.garbage.ids, id), m.garbage.bytes+bytes
 	}
 }

@@ -188,7 +188,7 @@ func (w *Worker) enter() error {
 func (w *Worker) begin(t *taskIO) (map[string]files.Source, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if current := w.term.Coordinator; t.term != w.term || t.req.Epoch != 0 && t.req.Epoch != current.Epoch {
+	if current := w.term.Coordinator; t.term != w.term || t.req.Epoch != current.Epoch {
 		return nil, errSuperseded(current)
 	}
 	t.cache = map[string]*cacheEntry{}

@@ -385,6 +385,7 @@ func (p *placer) setNode(name string) {
 	}
 	n := scheduler.Node{Name: name, Capacity: ns.Allocatable(), Labels: ns.SchedulingLabels(name), Excluded: ns.ExclusionReason(), Unlinked: ns.Unlinked(), Backfill: ns.Rollout.Backfill}
 	n.Weight = ns.Weight()
+	n.Labels[transportLabel] = transportOf(&ns)
 	p.updateAndInvalidate(func(st *scheduler.State) { st.SetNode(n) })
 }
 
@@ -449,6 +450,9 @@ func groupOf(spec *model.Spec, region int) scheduler.Group {
 		if spec.Slices[i].Region == region {
 			g.Slices, g.Terms = append(g.Slices, toSchedulerSlice(&spec.Slices[i])), spec.TermsOf(&spec.Slices[i])
 		}
+	}
+	if !spec.Linked && len(spec.Edges) > 0 && len(g.Slices) > 1 {
+		keepOnOneTransport(g.Slices)
 	}
 	return g
 }

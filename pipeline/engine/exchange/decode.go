@@ -84,7 +84,7 @@ func (in *Inbound) decodeRows(h frame.Header, body []byte, buf *Buffers) (_ *vec
 		originals = nil
 	} else {
 		vector.ReadColumn(cols, originals, vector.Type{Kind: vector.Text})
-		if layouts := in.x.sentLayouts(); layouts != nil {
+		if layouts := in.x.Layouts; layouts != nil {
 			readLayouts(layouts, cols, from.Source)
 		}
 	}

@@ -92,7 +92,7 @@ func (x *Exchange) AddSpooled(e *planner.Edge) (*Outbound, *Inbound) {
 
 func (x *Exchange) newOutbound(e *planner.Edge, to Sender, codec vector.Codec) *Outbound {
 	base := frame.Header{Epoch: x.Epoch, Run: frame.RunHash(x.Run), Edge: uint32(e.ID)}
-	return &Outbound{x: x, e: e, to: to, codec: codec, hash: x.schemaHash(e), base: base, layouts: x.sentLayouts()}
+	return &Outbound{x: x, e: e, to: to, codec: codec, hash: x.schemaHash(e), base: base, layouts: x.Layouts}
 }
 
 func (x *Exchange) codec(e *planner.Edge, use []bool) vector.Codec {

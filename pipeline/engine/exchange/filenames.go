@@ -9,7 +9,7 @@ import (
 
 // sentNames returns the table of the file names that frames carry, or nil if they carry none.
 func (x *Exchange) sentNames() *files.NameTable {
-	if p := x.Slice.Plan; p.Version < 4 || p.Stream != nil {
+	if x.Slice.Plan.Stream != nil {
 		return nil
 	}
 	return x.Names

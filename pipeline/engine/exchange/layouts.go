@@ -6,15 +6,6 @@ import (
 	"github.com/runink/runink/sdk/frame"
 )
 
-// sentLayouts returns the layouts to include in frames that carry original records. It returns nil for a version 1
-// plan, because one of its slices may run on a release 0.1 node, which rejects frames with layouts.
-func (x *Exchange) sentLayouts() *files.LayoutTable {
-	if x.Slice.Plan.Version < 2 {
-		return nil
-	}
-	return x.Layouts
-}
-
 // appendLayouts appends a string column to a frame. If a row comes from a different file than the previous row, its
 // value holds the file's base offset and layout. Otherwise the value is empty.
 func appendLayouts(l *files.LayoutTable, f []byte, source string, offsets []int64) []byte {

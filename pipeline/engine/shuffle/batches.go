@@ -21,19 +21,13 @@ const (
 	BatchRows = 4096
 )
 
-// Encoding selects the features of encoded rows. Release 0.4 can read only the zero value.
-type Encoding struct {
-	// SharesTexts stores a small dictionary once, instead of the string of each row; see vector.AreShared.
-	SharesTexts bool
-}
-
 // AppendBatch appends one or more rows of b to a block. label is returned with the rows by EachBatch.
-func (e Encoding) AppendBatch(block, label []byte, b *vector.Batch, rows []int32) []byte {
+func AppendBatch(block, label []byte, b *vector.Batch, rows []int32) []byte {
 	start := len(block)
 	block = append(block, make([]byte, batchHeaderSize)...)
 	block = append(append(block, label...), make([]byte, -len(label)&7)...)
 	columns := len(block)
-	block = e.appendColumns(block, b, rows)
+	block = appendColumns(block, b, rows)
 	for i, n := range [...]int{len(rows), len(label), len(block) - columns} {
 		binary.LittleEndian.PutUint64(block[start+8*i:], uint64(n))
 	}
@@ -102,7 +96,6 @@ type Appender func(partition int, block []byte, size Size) error
 // RowWriter writes rows to a channel. It is safe for concurrent use.
 type RowWriter struct {
 	To Appender
-	Encoding
 
 	mu        sync.Mutex
 	partition int
@@ -120,7 +113,7 @@ func (w *RowWriter) Write(partition int, b *vector.Batch, rows []int32) error {
 				return err
 			}
 		}
-		w.partition, w.block = partition, w.AppendBatch(w.block, nil, b, part)
+		w.partition, w.block = partition, AppendBatch(w.block, nil, b, part)
 		w.size.Add(b, part)
 	}
 	return nil

@@ -20,7 +20,7 @@ const (
 	flagHigh
 	flagNulls
 	kindShift = iota
-	// flagShared follows the kind, so that the other flags are those of release 0.4.
+	// flagShared follows the kind. Such a column stores a small dictionary once; see vector.AreShared.
 	flagShared = 1 << (kindShift + 8)
 )
 
@@ -36,7 +36,7 @@ func grow[T any](dst []byte, n, width int) ([]byte, []T) {
 func appendWords(dst []byte, words ...int64) []byte { return append(dst, vector.Cast[byte](words)...) }
 
 // appendColumns appends the given rows of b, of which there must be at least one.
-func (e Encoding) appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
+func appendColumns(dst []byte, b *vector.Batch, rows []int32) []byte {
 	buf := wordBuffers.Get().(*[]int64)
 	defer wordBuffers.Put(buf)
 	parts := wordBuffers.Get().(*[]int64)
@@ -59,7 +59,7 @@ func (e Encoding) appendColumns(dst []byte, b *vector.Batch, rows []int32) []byt
 		switch words := selected(v.N); {
 		case v.Kind != vector.Text:
 			dst = pack(appendWords(dst, header), words)
-		case e.SharesTexts && vector.AreShared(words, v.Data):
+		case vector.AreShared(words, v.Data):
 			dst = appendShared(appendWords(dst, header|flagShared), words, v.Data, parts)
 		default:
 			*parts = append((*parts)[:0], words...)

@@ -100,8 +100,8 @@ type Partitioner struct {
 }
 
 // NewPartitioner returns a Partitioner that writes to a channel.
-func NewPartitioner(to Appender, e Encoding, partitions int, route Router) *Partitioner {
-	return &Partitioner{out: RowWriter{To: to, Encoding: e}, route: route, partitions: partitions}
+func NewPartitioner(to Appender, partitions int, route Router) *Partitioner {
+	return &Partitioner{out: RowWriter{To: to}, route: route, partitions: partitions}
 }
 
 // Rows are buffered until each partition gets a block of about blockPerPartition bytes. The lower limit fits in the

@@ -49,7 +49,7 @@ func (r *Reader) selectRows(block []byte) (selected []byte) {
 		}
 		if from < to {
 			readColumns(&b, columns, rows)
-			selected = Encoding{}.AppendBatch(selected, label, &b, vector.Rows(int(to))[from:])
+			selected = AppendBatch(selected, label, &b, vector.Rows(int(to))[from:])
 		}
 		block = rest
 		r.rowsRead += int64(rows)

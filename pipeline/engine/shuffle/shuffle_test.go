@@ -50,8 +50,7 @@ func TestBatchesRoundTrip(t *testing.T) {
 		label := rapid.SliceOfN(rapid.Byte(), 0, 9).Draw(t, "label")
 		var got vector.Batch
 		batches := 0
-		e := Encoding{SharesTexts: rapid.Bool().Draw(t, "shares")}
-		err := EachBatch(e.AppendBatch(e.AppendBatch(nil, label, b, rows), label, b, rows), &got, func(gotLabel []byte) error {
+		err := EachBatch(AppendBatch(AppendBatch(nil, label, b, rows), label, b, rows), &got, func(gotLabel []byte) error {
 			if batches++; !bytes.Equal(gotLabel, label) || got.Len != len(rows) || got.Cols[1] != nil {
 				t.Fatalf("got %d rows with the label %q, want %d and %q", got.Len, gotLabel, len(rows), label)
 			}
@@ -68,7 +67,7 @@ func TestBatchesRoundTrip(t *testing.T) {
 	})
 }
 
-// A dictionary is stored once, also after its rows have been buffered. Release 0.4 gets each string.
+// A dictionary is stored once, also after its rows have been buffered.
 func TestSharedTexts(t *testing.T) {
 	const text, rows = "DELIVER IN PERSON", 1000
 	one, column := &vector.Vector{Kind: vector.Text, N: []int64{0}}, &vector.Vector{}
@@ -78,10 +77,8 @@ func TestSharedTexts(t *testing.T) {
 	for range 2 {
 		buffered.Append(&vector.Batch{Cols: []*vector.Vector{column}, Len: rows / 2}, nil)
 	}
-	for e, want := range map[Encoding]int{{}: rows, {SharesTexts: true}: 1} {
-		if got := bytes.Count(e.AppendBatch(nil, nil, &buffered, vector.Rows(rows)), []byte(text)); got != want {
-			t.Errorf("%+v stores the string %d times, want %d", e, got, want)
-		}
+	if got := bytes.Count(AppendBatch(nil, nil, &buffered, vector.Rows(rows)), []byte(text)); got != 1 {
+		t.Errorf("the string is stored %d times", got)
 	}
 }
 

@@ -214,7 +214,7 @@ func (w *Writer) Close() {
 }
 
 // PartitionRange returns the number that selects the partitions [from, to) in place of a single one. The range must not
-// be empty. Release 0.4 does not support it.
+// be empty.
 func PartitionRange(from, to int) int { return from | (to-from-1)<<32 }
 
 // Open returns the blocks of one partition or PartitionRange of each ID, in the form that a Reader expects.
