@@ -153,16 +153,16 @@ func TestOriginalOfAChangedFile(t *testing.T) {
 	if got := run(t, dir, originalsPipeline(7, true)); got.err != nil {
 		t.Fatal(got.err)
 	}
-	touchAtTheEnd := func(t *testing.T, id int, producer string) (exchange.Sender, exchange.Receiver) {
-		s, r := linkEdge(t, id, producer)
+	touchAtTheEnd := func(t *testing.T, _ int, producer string) (exchange.Sender, exchange.Receiver) {
+		pipe := exchange.NewPipe()
 		if producer != "select" {
-			return s, r
+			return pipe, pipe
 		}
-		return &delayingProducer{duplexSender: s.(duplexSender), beforeLastSend: func() {
+		return &delayingProducer{Pipe: pipe, beforeLastSend: func() {
 			if err := os.Chtimes(filepath.Join(dir, "in/9.parquet"), time.Time{}, time.Unix(1, 0)); err != nil {
 				t.Error(err)
 			}
-		}}, r
+		}}, pipe
 	}
 	_, _, err := runSlices(t, dir, touchAtTheEnd, &files.FileSource{Path: filepath.Join(dir, "in/*.parquet"), Dir: dir})
 	if errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "9.parquet changed while it was being read") {
@@ -170,15 +170,10 @@ func TestOriginalOfAChangedFile(t *testing.T) {
 	}
 }
 
-type duplexSender interface {
-	exchange.Sender
-	RecvBack(context.Context) (frame.Back, error)
-}
-
 // delayingProducer holds back the last data frame until the source has closed its files. It then calls
 // beforeLastSend and sends the frame.
 type delayingProducer struct {
-	duplexSender
+	exchange.Pipe
 	beforeLastSend func()
 	held           []byte
 }
@@ -196,11 +191,11 @@ func (p *delayingProducer) Send(ctx context.Context, f []byte) error {
 		}
 	case frame.Last:
 		p.beforeLastSend()
-		if err := p.duplexSender.Send(ctx, p.held); err != nil {
+		if err := p.Pipe.Send(ctx, p.held); err != nil {
 			return err
 		}
 	}
-	return p.duplexSender.Send(ctx, f)
+	return p.Pipe.Send(ctx, f)
 }
 
 // withoutPositions sorts dead letters and removes their file and offset, because only the source's slice knows the file
