@@ -35,8 +35,6 @@ func TestSQLCommand(t *testing.T) {
 		{[]string{"PIVOT (FROM sales WHERE price > 9) ON shop"}, "", "has no values"},
 		{[]string{"PIVOT sales ON shop", "--dsl"}, "", "PIVOT without its values"},
 		{[]string{"SELECT 1", "--dialect=oracle"}, "", "is not one of"},
-		{[]string{"SELECT shop::uuid FROM sales", "--plan-version=4"}, "", "needs plan version 5"},
-		{[]string{"SELECT 1", "--plan-version=3"}, "", "from 4 to"},
 		{[]string{"SELECT * FROM two"}, "two\n2\n", ""},
 		{[]string{"-f", "q.sql", "--table", "Other=twice.jsonl"}, "n\n2\n", ""},
 		{[]string{"SELECT * FROM twice"}, "", `query:1:15: error[E220]: unknown table "twice"`},
@@ -63,17 +61,6 @@ func TestSQLCommand(t *testing.T) {
 func TestLanguageVersionsOnTheCommandLine(t *testing.T) {
 	t.Chdir(t.TempDir())
 	saveByRename(t, "prices.csv", "p\n1.1\n1.10\n")
-	saveByRename(t, "none.dsl", `@nulls(sql)
-Scenario: None
-
-@source("file://prices.csv", on_error=fail)
-
-@step("filter", where="p > 2")
-
-@step("aggregate", key=[], n="count()")
-
-@sink("file://n.csv")
-`)
 	query := func(flags ...string) []string {
 		return append([]string{"sql", "SELECT count(*) AS n FROM (SELECT p FROM prices GROUP BY p) s", "--format=csv"}, flags...)
 	}
@@ -83,13 +70,11 @@ Scenario: None
 		fails bool
 	}{
 		{query(), "n\n2\n", false},
-		{query("--language=0.4"), "n\n2\n", false},
-		{query("--language=0.5"), "n\n1\n", false},
-		{query("--language=0.5", "--dsl"), `@language("0.5")`, false},
+		{query("--language=0.4"), `read "Upgrade steps" in CHANGELOG.md`, true},
+		{query("--language=0.5"), "n\n2\n", false},
 		{query("--dialect=postgres", "--dsl"), "@dialect(postgres)", false},
 		{query("--language=9"), "unknown language version", true},
 		{query("--language="), "unknown language version", true},
-		{[]string{"run", "--local", "none.dsl"}, "with @nulls(reject) it emits none", false},
 	} {
 		if stdout, stderr, status := runink(t, "", tt.args...); !strings.Contains(stdout+stderr, tt.want) || (status != 0) != tt.fails {
 			t.Errorf("%q: got %q, %q and status %d; want %q", tt.args, stdout, stderr, status, tt.want)

@@ -19,46 +19,35 @@ func TestCopiesKeepTheOrderOfTheirValues(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const rows = `SELECT n, ts::timestamp - timestamp '2024-01-01' AS el, iv::interval AS iv, {'n': n} AS s
 		FROM (VALUES (9, '2024-01-01 09:00:00', '9 days'), (10, '2024-01-01 10:00:00', '10 days'), (0, NULL, NULL)) t(n, ts, iv)`
-	languages := []string{"--language=0.4", "--language=0.5"}
-	for i, writer := range languages {
-		for _, format := range []string{"parquet", "avro", "arrow", "csv", "jsonl"} {
-			file := fmt.Sprintf("copy%d.%s", i, format)
-			wantSQL(t, "", writer, rows, "--out", file)
-			for _, reader := range languages {
-				for _, query := range []string{
-					"SELECT n FROM '%s' ORDER BY # DESC NULLS LAST LIMIT 1",
-					"SELECT n FROM '%s' WHERE # = (SELECT max(#) FROM '%[1]s')",
-					"SELECT n FROM '%s' QUALIFY rank() OVER (ORDER BY #) = 2",
-					"SELECT (array_agg(n ORDER BY #))[2] AS n FROM '%s'",
-					"SELECT max_by(n, #) AS n FROM '%s'",
-					"SELECT a.n FROM '%s' a, '%[1]s' b WHERE a.# > b.#",
-				} {
-					for _, column := range []string{"el", "iv"} {
-						wantSQL(t, "n\n10\n", reader, strings.ReplaceAll(fmt.Sprintf(query, file), "#", column))
-					}
-				}
-				if format != "csv" {
-					wantSQL(t, "n\n10\n", reader, "SELECT max(s.n) AS n FROM '"+file+"'")
-				}
+	for _, format := range []string{"parquet", "avro", "arrow", "csv", "jsonl"} {
+		file := "copy." + format
+		wantSQL(t, "", rows, "--out", file)
+		for _, query := range []string{
+			"SELECT n FROM '%s' ORDER BY # DESC NULLS LAST LIMIT 1",
+			"SELECT n FROM '%s' WHERE # = (SELECT max(#) FROM '%[1]s')",
+			"SELECT n FROM '%s' QUALIFY rank() OVER (ORDER BY #) = 2",
+			"SELECT (array_agg(n ORDER BY #))[2] AS n FROM '%s'",
+			"SELECT max_by(n, #) AS n FROM '%s'",
+			"SELECT a.n FROM '%s' a, '%[1]s' b WHERE a.# > b.#",
+		} {
+			for _, column := range []string{"el", "iv"} {
+				wantSQL(t, "n\n10\n", strings.ReplaceAll(fmt.Sprintf(query, file), "#", column))
 			}
 		}
+		if format != "csv" {
+			wantSQL(t, "n\n10\n", "SELECT max(s.n) AS n FROM '"+file+"'")
+		}
 	}
-	wantSQL(t, "\n9h0m0s\n", "SELECT el::text FROM 'copy0.parquet'", "--plan-version=4")
-	wantSQL(t, "\n9h\n", "SELECT left(el, 2) FROM 'copy0.csv'", "--plan-version=4")
-	wantSQL(t, "\nP0M9DT0S\n", "SELECT iv::text FROM 'copy1.csv'", "--plan-version=4")
 }
 
 func TestTypesInTablesAndMessages(t *testing.T) {
 	t.Chdir(t.TempDir())
-	const exact = "--language=0.5"
-	wantSQL(t, "", exact, "SELECT interval 36 hour AS iv, [interval 2 day] AS l, {'a_long_name': time '09:30', 'another_long_name': 1.5} AS s", "--out", "t.parquet")
-	for _, language := range []string{"--language=0.4", exact} {
-		wantSQL(t, `36:00:00  ["2 days"]`, language, "FROM t")
-		wantSQL(t, "P0M0DT129600S", language, "FROM t", "--format=csv")
-		wantSQL(t, "another_long_name DECIMAL(2,1))", language, "DESCRIBE t")
-	}
+	wantSQL(t, "", "SELECT interval 36 hour AS iv, [interval 2 day] AS l, {'a_long_name': time '09:30', 'another_long_name': 1.5} AS s", "--out", "t.parquet")
+	wantSQL(t, `36:00:00  ["2 days"]`, "FROM t")
+	wantSQL(t, "P0M0DT129600S", "FROM t", "--format=csv")
+	wantSQL(t, "another_long_name DECIMAL(2,1))", "DESCRIBE t")
 	wantSQL(t, `file "missing.parquet" not found`, "FROM 'missing.parquet'")
-	wantSQL(t, "encode x: the format stores", exact, "SELECT -iv AS x FROM t", "--out", "x.parquet")
+	wantSQL(t, "encode x: the format stores", "SELECT -iv AS x FROM t", "--out", "x.parquet")
 	stdout, _, _ := runink(t, "", "show", "t.parquet")
 	for _, want := range []string{"INTERVAL[]", "STRUCT(a_long_name TIME,", "from the file's schema", "36:00:00"} {
 		if !strings.Contains(stdout, want) {
@@ -84,13 +73,12 @@ func TestExampleCellsHaveTheTypesOfTheirColumns(t *testing.T) {
 		{"json", `{"a":1,"b":[2]}`, `{"b": [2.0], "a": 1}`, `{"a":"1","b":[2]}`, "{"},
 	} {
 		value := fmt.Sprintf("'%s'::%s", tt.cell, tt.typ)
-		wantSQL(t, "", "--language=0.5", "SELECT "+value+" AS v, interval 1 day AS omitted", "--out", "t.parquet")
+		wantSQL(t, "", "SELECT "+value+" AS v, interval 1 day AS omitted", "--out", "t.parquet")
 		for cell, problem := range map[string]string{tt.same: "", tt.other: ", expected ", tt.invalid: "error["} {
 			if cell == "" {
 				continue
 			}
-			saveByRename(t, "p.dsl", fmt.Sprintf(`@language("0.5")
-Scenario: Cells
+			saveByRename(t, "p.dsl", fmt.Sprintf(`Scenario: Cells
 
 @source("file://t.parquet", on_error=fail)
 

@@ -35,12 +35,11 @@ func TestLocalViews(t *testing.T) {
 
 	writeTree(t, ".", map[string]string{"numbers.csv": "n\n100\n"})
 	query("half 3.5 1", "WITH numbers AS (SELECT 0 AS n) FROM shop.duck")
-	expectCommand(t, exitOK, `@language\("0.5"\)`, "sql", "FROM pg", "--dsl")
-	expectCommand(t, exitUsage, "requires language 0.5", "sql", "FROM pg", "--language", "0.4")
+	expectCommand(t, exitOK, `FROM pg`, "sql", "FROM pg", "--dsl")
 
 	source := func(status int, want string, blocks ...string) {
 		t.Helper()
-		writeTree(t, ".", map[string]string{"p.dsl": "@language(\"0.5\")\nScenario: P\n\n" + strings.Join(blocks, "\n\n") + "\n\n@sink(\"table://copy\", on_error=fail)\n"})
+		writeTree(t, ".", map[string]string{"p.dsl": "Scenario: P\n\n" + strings.Join(blocks, "\n\n") + "\n\n@sink(\"table://copy\", on_error=fail)\n"})
 		expectCommand(t, status, want, "run", "--local", "p.dsl")
 	}
 	const duck, pg = `@source("table://shop.duck", on_error=fail)`, `@source("table://pg", name=whole, on_error=fail)`

@@ -254,16 +254,9 @@ Scenario: copy
 func TestFollowWhatPyIcebergChanges(t *testing.T) {
 	judge := startJudge(t)
 	connectortest.InstallConnector(t, "iceberg")
-	for _, language := range []string{"0.4", "0.5"} {
-		followPyIceberg(t, judge, language)
-	}
-}
-
-func followPyIceberg(t *testing.T, judge func(...any) []string, language string) {
 	dir, state := t.TempDir(), t.TempDir()
 	judge("change_rows", dir, 0)
-	dsl := `@language("` + language + `")
-Feature: Copy
+	dsl := `Feature: Copy
 
 @checkpoint(every=20ms)
 Scenario: copy
@@ -280,6 +273,6 @@ Scenario: copy
 	copyRows(t, dir, `"iceberg://copy"`, `"file://got.parquet"`)
 	got := judge("print_rows", dir+"/got.parquet")
 	if diff := cmp.Diff(judge("print_rows", dir+"/want.parquet"), got); diff != "" || len(got) != 35 {
-		t.Errorf("language %s: the copy has %d rows (-want +got):\n%s", language, len(got), diff)
+		t.Errorf("the copy has %d rows (-want +got):\n%s", len(got), diff)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/runink/runink/connectors/coltype"
@@ -50,9 +49,6 @@ func (c *connection) types(ctx context.Context, p *parsedEndpoint) ([]connector.
 	for i, col := range columns {
 		out[i] = connector.Column{Name: col.name, Nullable: col.nullable, Native: nativeTypes[col.typeName]}
 		out[i].Declared = coltype.Declared(col.declaredType(definitions[col.name], p.captures))
-		if p.captures {
-			out[i].Precision = col.precision()
-		}
 		if out[i].Type, out[i].Layout = col.engineType(); out[i].Type == "" {
 			wideColumns = append(wideColumns, i)
 		} else if strings.HasSuffix(col.typeName, "TEXT") {
@@ -132,22 +128,6 @@ func (c *connection) columns(ctx context.Context, from string) (out []column, er
 		return nil
 	})
 	return out, err
-}
-
-// precision returns the value of connector.Column.Precision.
-func (x column) precision() string {
-	switch x.typeName {
-	case "DECIMAL", "DATETIME", "TIMESTAMP", "TIME":
-		return strconv.Itoa(x.scale)
-	case "DATE":
-		return connector.PrecisionDay
-	case "FLOAT":
-		return connector.PrecisionReal
-	}
-	if strings.HasSuffix(x.typeName, "INT") {
-		return "0"
-	}
-	return connector.PrecisionAny
 }
 
 // engineType returns the Type and Layout of a connector.Column, or "" for a number whose values must be sampled.

@@ -56,31 +56,6 @@ func testDeclaredTypes(t *testing.T, s *testDB) {
 	}
 }
 
-func TestPrecisions(t *testing.T) {
-	isolateEnv(t)
-	s := startLoggingServer(t, 1)
-	want := map[string]string{
-		"decimal(9,4)": "4", "bigint unsigned": "0", "float": "real", "float unsigned": "real", "double": "any", "text": "any",
-		"date": "day", "datetime": "0", "datetime(6)": "6", "timestamp(3)": "3", "time(2)": "2",
-	}
-	var columns []string
-	for typ := range want {
-		columns = append(columns, quote(typ)+" "+typ)
-	}
-	s.exec(t, "CREATE TABLE t ("+strings.Join(columns, ", ")+")")
-	e := s.endpoint()
-	e.Follow = true
-	types, err := database{}.Types(t.Context(), e)
-	if err != nil || len(types) < len(want) {
-		t.Fatalf("got %v and %v", types, err)
-	}
-	for _, c := range types {
-		if c.Precision != want[c.Name] {
-			t.Errorf("%s: got %q, want %q", c.Name, c.Precision, want[c.Name])
-		}
-	}
-}
-
 func TestDeclarations(t *testing.T) {
 	isolateEnv(t)
 	s := startLoggingServer(t, 1)

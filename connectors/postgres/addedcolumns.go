@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"bytes"
 	"context"
 	"encoding/csv"
 	"encoding/json"
@@ -30,26 +29,18 @@ type addedColumn struct {
 	name  string
 	start []byte // its member of the carrier, up to the value
 	value cdcrow.Member
-
-	firstPrecision string // see columnState
 }
-
-// widenedMember marks a column that has gained precision since it was first sent.
-const widenedMember = `,"widened":true`
 
 // constantDefault matches the constants that pg_get_expr prints. Other defaults are not copied, because a sink must
 // not run code that it finds in rows.
 var constantDefault = regexp.MustCompile(`^(?:'((?:[^']|'')*)'::[^':]+|([\d.]+|true|false))$`)
 
-func newAddedColumn(a *attribute, expression, firstPrecision, precision string) addedColumn {
+func newAddedColumn(a *attribute, expression string) addedColumn {
 	start := rawjson.AppendString(append(rawjson.AppendString(nil, a.Name), `:{"type":`...), a.SQL)
 	if m := constantDefault.FindStringSubmatch(expression); m != nil && !a.Generated {
 		start = rawjson.AppendString(append(start, `,"default":`...), strings.ReplaceAll(m[1], "''", "'")+m[2])
 	}
-	if !holdsPrecision(firstPrecision, precision) {
-		start = append(start, widenedMember...)
-	}
-	return addedColumn{a.Name, start, cdcrow.NewMember("value", "string"), firstPrecision}
+	return addedColumn{a.Name, start, cdcrow.NewMember("value", "string")}
 }
 
 func appendAddedColumns(b []byte, columns []addedColumn, row tuple, slots []int) []byte {
@@ -72,7 +63,6 @@ type carriedColumn struct {
 	name    string
 	Type    string  `json:"type"`
 	Default *string `json:"default"`
-	Widened bool    `json:"widened"` // in any row
 }
 
 // addCarriedColumns sets writer.carried, and adds the columns that the table lacks.
@@ -102,12 +92,8 @@ func (w *tableWrite) addCarriedColumns(ctx context.Context) (err error) {
 			return explain(err, "add column %s", x.name)
 		}
 		text := quote(carrier.name) + " -> " + quoteLiteral(x.name) + " ->> 'value'"
-		switch allowed, _ := w.endpoint.allowedPrecision(carrier.name); {
-		case typ.unrounded == "" || w.endpoint.rounds:
-		case allowed == "" || x.Widened || x.Type == typ.declared:
+		if typ.unrounded != "" && !w.endpoint.rounds {
 			carrier.checks += roundingCheck(x.name, fitsType(text, typ.unrounded, typ.declared))
-		default:
-			w.warnOfColumn(x.name, typ.declared, "not "+x.Type+", "+mayRound)
 		}
 		w.carried = append(w.carried, sinkColumn{name: x.name, typeName: typ.base, unpacked: "(runink_staged." + text + ")::" + typ.base})
 	}
@@ -116,7 +102,7 @@ func (w *tableWrite) addCarriedColumns(ctx context.Context) (err error) {
 
 // appendCarriedColumns appends the new columns that a CSV file describes in its field at.
 func appendCarriedColumns(columns []carriedColumn, part io.Reader, at int) ([]carriedColumn, error) {
-	rows, widened := csv.NewReader(part), map[string]bool{}
+	rows, seen := csv.NewReader(part), map[string]bool{}
 	rows.ReuseRecord = true
 	for isHeader := true; ; isHeader = false {
 		fields, err := rows.Read()
@@ -129,16 +115,14 @@ func appendCarriedColumns(columns []carriedColumn, part io.Reader, at int) ([]ca
 			continue
 		}
 		isObject := rawjson.Members([]byte(fields[at]), func(name, value []byte) bool {
-			if known, seen := widened[string(name)]; known || seen && !bytes.Contains(value, []byte(`"widened"`)) {
+			if seen[string(name)] {
 				return true
 			}
 			var x carriedColumn
 			err = errors.Join(json.Unmarshal(name, &x.name), json.Unmarshal(value, &x))
-			widened[string(name)] = x.Widened
-			if i := slices.IndexFunc(columns, func(o carriedColumn) bool { return o.name == x.name }); i < 0 {
+			seen[string(name)] = true
+			if !slices.ContainsFunc(columns, func(o carriedColumn) bool { return o.name == x.name }) {
 				columns = append(columns, x)
-			} else if x.Widened {
-				columns[i].Widened = true
 			}
 			return err == nil
 		})

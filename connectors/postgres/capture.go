@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -128,10 +127,6 @@ func (c *capture) describe(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	precisions, err := precisionsOf(ctx, conn, c.table.oid)
-	if err != nil {
-		return err
-	}
 	var columns []sourceColumn
 	var added []addedColumn
 	for _, a := range c.table.attributes {
@@ -143,8 +138,7 @@ func (c *capture) describe(ctx context.Context) error {
 		case c.wants(a.Name):
 			columns = append(columns, all[i])
 		case a.Number > c.state.LastColumn && slices.Contains(c.Wanted, carrier):
-			first := cmp.Or(c.state.Columns[a.Name].FirstPrecision, precisions[a.Name])
-			added = append(added, newAddedColumn(&a, c.expressions[a.Name], first, precisions[a.Name]))
+			added = append(added, newAddedColumn(&a, c.expressions[a.Name]))
 		}
 	}
 	if c.reader.hasRowStore() {

@@ -22,7 +22,7 @@ func TestCapture(t *testing.T) {
 		"totals": testTotalsOverAJoin, "busy": testSnapshotsOfBusyTables, "foreign_keys": testCopiesWithForeignKeys,
 		"before_alter": testReadBeforeAlter, "after_alter": testReadAfterAlter, "json_null": testJSONNull, "nested": testNestedValues, "collations": testCollations,
 		"subscripts": testArraysCountFromOne, "later_values": testLaterValues, "suggested": testSuggestedCopy, "corrected": testCorrectedValue,
-		"result_key": testResultKeyMustBeUnique, "rounding": testWidenedColumns, "narrower": testNarrowerColumns, "diagnostics": testDiagnosticsOfCopies,
+		"result_key": testResultKeyMustBeUnique, "rounding": testWidenedColumns, "diagnostics": testDiagnosticsOfCopies,
 		"reread": testRereadReplacesRows, "reread_commit": testRereadIsOneCommit, "reread_files": testRereadOfFiles, "reread_busy": testRereadOfBusyTable,
 		"not_unique": testCopyKeyIsNotUnique, "numeric_sum": testSumOfUnconstrainedNumeric, "numeric_order": testOrderOfNumericText,
 		"rounding_stops": testRoundingStopsTheRun, "rounded_keys": testRoundedKeys, "guesses": testStreamsKeepGuesses, "version": testRestartKeepsPlanVersion,

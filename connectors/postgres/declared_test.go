@@ -10,8 +10,6 @@ import (
 	"github.com/runink/runink/tools/connectortest"
 )
 
-const newLanguage = "@language(\"0.5\")\n"
-
 func testArraysCountFromOne(t *testing.T, schema *schema) {
 	const query = "SELECT id, a[1] AS a, b[1][1] AS b, n[1]::float8 AS n, d[1] AS d, f[1] * 4000000000000000000 AS f FROM t"
 	s := schema.pipelineEnv(t)
@@ -35,13 +33,13 @@ func testArraysCountFromOne(t *testing.T, schema *schema) {
 func testLaterValues(t *testing.T, schema *schema) {
 	const query = "SELECT id, s[2] AS s, l[1] AS l, f > 2 AS f FROM t"
 	const plainRow = "INSERT INTO t VALUES (1, '{a,b}', '{1,2}', 1)"
-	for _, c := range []struct{ language, first string }{{"", plainRow}, {newLanguage, plainRow}, {"", "SELECT"}, {newLanguage, "SELECT"}} {
+	for _, first := range []string{plainRow, "SELECT"} {
 		s := schema.pipelineEnv(t)
 		s.create(t, "id int PRIMARY KEY, s text[], l float8[], f float8")
 		s.exec(t, "DROP TABLE IF EXISTS c; CREATE TABLE c AS "+query+"; ALTER TABLE c ADD PRIMARY KEY (id)")
-		for _, statement := range []string{c.first, "INSERT INTO t VALUES (2, '{NULL,x}', '{1.5,NaN,NULL}', 'Infinity')", "DELETE FROM t WHERE id = 2"} {
+		for _, statement := range []string{first, "INSERT INTO t VALUES (2, '{NULL,x}', '{1.5,NaN,NULL}', 'Infinity')", "DELETE FROM t WHERE id = 2"} {
 			s.exec(t, statement)
-			r := connectortest.Start(t, s.dir, c.language+s.dsl(followTableT, sqlStep(query), "UPSERT(c, key=id, name=c)"), s.options)
+			r := connectortest.Start(t, s.dir, s.dsl(followTableT, sqlStep(query), "UPSERT(c, key=id, name=c)"), s.options)
 			s.awaitEqual(r, query, "TABLE c")
 			r.Stop()
 		}
@@ -52,7 +50,7 @@ func testSuggestedCopy(t *testing.T, schema *schema) {
 	const columns = `"id" integer, "d" date, "at" timestamp, "clock" time, "u" uuid, "l" real[]`
 	s := schema.pipelineEnv(t)
 	s.create(t, columns+", PRIMARY KEY (id)")
-	err := connectortest.Start(t, s.dir, newLanguage+s.dsl(followTableT, copyToTableC), s.options).AwaitFailure("does not exist")
+	err := connectortest.Start(t, s.dir, s.dsl(followTableT, copyToTableC), s.options).AwaitFailure("does not exist")
 	if hint := errs.HintOf(err); !strings.Contains(hint, columns) {
 		t.Errorf("the hint is %q, want the columns %s", hint, columns)
 	}
@@ -65,7 +63,7 @@ func testCorrectedValue(t *testing.T, schema *schema) {
 	s.create(t, "id int PRIMARY KEY, n numeric DEFAULT 10, code text DEFAULT '1', day date DEFAULT '2024-01-01', r real DEFAULT 0.5")
 	s.exec(t, "INSERT INTO t VALUES (1), (2), (3); CREATE TABLE c (id int PRIMARY KEY, total numeric, days int, r float8)")
 	start := func() *connectortest.Running {
-		return connectortest.Start(t, s.dir, newLanguage+s.dsl(followTableT, sqlStep(query), "UPSERT(c, key=id, name=c)"), s.options)
+		return connectortest.Start(t, s.dir, s.dsl(followTableT, sqlStep(query), "UPSERT(c, key=id, name=c)"), s.options)
 	}
 	const result = "SELECT id, trim_scale(total), days, r FROM c"
 	r := start()
@@ -121,7 +119,7 @@ func testRestartKeepsPlanVersion(t *testing.T, schema *schema) {
 	for _, typ := range []string{"interval", "float8", "text[]"} {
 		s := schema.pipelineEnv(t)
 		s.create(t, "id int PRIMARY KEY, v "+typ)
-		dsl := newLanguage + s.dsl(followTableT, `@sink("file://out.jsonl")`)
+		dsl := s.dsl(followTableT, `@sink("file://out.jsonl")`)
 		first := s.compileAfter(dsl, plan.InferredSource{})
 		if again := s.compileAfter(dsl, first.Stream.InferredSources["t"]); again.Version != first.Version {
 			t.Errorf("%s: got version %d, and then %d", typ, first.Version, again.Version)

@@ -79,27 +79,22 @@ func TestReleasedPipelinesWithoutOperation(t *testing.T) {
 	}
 }
 
-// Without a checkpoint, the columns of the sink's table decide whether it gets op.
+// A sink that appends the changes of a table gets the column op.
 func testAppendWithoutOperation(t *testing.T, schema *schema) {
-	for columns, want := range map[string]string{"": "SELECT id, shop FROM t", ", op text": "SELECT id, shop, 'insert' FROM t"} {
-		s := schema.pipelineEnv(t)
-		s.create(t, "id int PRIMARY KEY, shop text")
-		s.exec(t, "DROP TABLE IF EXISTS c; CREATE TABLE c (id int, shop text"+columns+"); INSERT INTO t VALUES (1, 'a')")
-		r := s.start(followTableT, withoutOp+`@sink("postgres://`+s.address+`/postgres", table=`+s.name+".c)")
-		s.awaitEqual(r, "TABLE c", want)
-		r.AwaitLog(`filter(where="op == 'insert'")`)
-		r.Stop()
-	}
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY, shop text")
+	s.exec(t, "DROP TABLE IF EXISTS c; CREATE TABLE c (id int, shop text, op text); INSERT INTO t VALUES (1, 'a')")
+	r := s.start(followTableT, withoutOp+`@sink("postgres://`+s.address+`/postgres", table=`+s.name+".c)")
+	s.awaitEqual(r, "TABLE c", "SELECT id, shop, 'insert' FROM t")
+	r.Stop()
 }
 
-func testExpiringTotalsByLanguageVersion(t *testing.T, schema *schema) {
+func testExpiringTotalsAreRefused(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.create(t, "id int PRIMARY KEY, shop text")
 	dsl := s.dsl(followTableT, `@step("aggregate", key=[shop], n="count()", ttl=30d)`, "UPSERT(c, key=shop)")
-	for version, want := range map[string]string{"": "warning[E219]", "@language(0.4) ": "warning[E219]", "@language(0.5) ": "error[E219]"} {
-		if got := connectortest.Compile(t, s.dir, version+dsl, "").Diags.Render(); !strings.Contains(got, want) {
-			t.Errorf("%q: got %s, want %s", version, got, want)
-		}
+	if got := connectortest.Compile(t, s.dir, dsl, "").Diags.Render(); !strings.Contains(got, "error[E219]") {
+		t.Errorf("got %s, want error E219", got)
 	}
 }
 

@@ -54,8 +54,6 @@ type columnState struct {
 	Since pglogrepl.LSN `json:"since,omitempty"`
 	// Definition is a digest of a generated column's expression, or of what a sink is told about an added column.
 	Definition string `json:"definition,omitempty"`
-	// FirstPrecision is the connector.Column.Precision that an added column had when it was first sent.
-	FirstPrecision string `json:"first_precision,omitempty"`
 	// Parts is a digest of the fields of the composite types in the column, and of the oldest Labels labels of its
 	// enum types. Labels that are added later do not change any value.
 	Parts  string `json:"parts,omitempty"`

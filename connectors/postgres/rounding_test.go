@@ -1,11 +1,9 @@
 package postgres
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -15,32 +13,28 @@ import (
 // typePair has a value that needs the type wide, and that the type narrow rounds.
 type typePair struct {
 	narrow, wide, value string
-	// between is wider than narrow, but still rounds the value. It may be empty.
-	between string
-	// inferred is true if the columns that release 0.4 recorded tell narrow from wide.
-	inferred bool
 }
 
 var typePairs = []typePair{
-	{"numeric(6,2)", "numeric(9,4)", "1.2345", "numeric(8,3)", true},
-	{"numeric(6,2)", "numeric", "1.2345", "", false},
-	{"numeric(6,2)", "float8", "1.23456789012", "real", true},
-	{"real", "numeric(15,12)", "0.123456789012", "numeric(15,10)", false},
-	{"real", "bigint", "123456789", "", false},
-	{"real", "float8", "0.123456789012", "", false},
-	{"date", "timestamptz", "2024-05-01 10:00:00.2", "timestamptz(0)", true},
-	{"timestamp(0)", "timestamp", "2024-05-01 10:00:00.1234", "timestamp(3)", true},
-	{"timestamptz(3)", "timestamptz", "2024-05-01 10:00:00.123456", "timestamptz(4)", false},
-	{"timestamptz(3)", "text", "2024-05-01 10:00:00.123456+00", "", false},
-	{"time(0)", "time", "10:00:00.1234", "time(2)", false},
-	{"timetz(1)", "timetz(4)", "10:00:00.1234+02", "timetz(2)", false},
-	{"interval(0)", "interval", "1.2345 seconds", "interval day to second(2)", false},
-	{"interval day", "interval(0)", "1 day 02:03:04", "interval day to minute", false},
-	{"numeric(6,2)[]", "numeric(9,4)[]", "{1.2345,NULL}", "numeric(8,3)[]", false},
-	{"real[]", "float8[]", "{0.123456789012}", "", false},
-	{"timestamp(0)[]", "timestamp[]", "{2024-05-01 10:00:00.1234}", "timestamp(2)[]", false},
-	{"price", "rate", "1.2345", "", true},
-	{"price[]", "rate[]", "{1.2345}", "", false},
+	{"numeric(6,2)", "numeric(9,4)", "1.2345"},
+	{"numeric(6,2)", "numeric", "1.2345"},
+	{"numeric(6,2)", "float8", "1.23456789012"},
+	{"real", "numeric(15,12)", "0.123456789012"},
+	{"real", "bigint", "123456789"},
+	{"real", "float8", "0.123456789012"},
+	{"date", "timestamptz", "2024-05-01 10:00:00.2"},
+	{"timestamp(0)", "timestamp", "2024-05-01 10:00:00.1234"},
+	{"timestamptz(3)", "timestamptz", "2024-05-01 10:00:00.123456"},
+	{"timestamptz(3)", "text", "2024-05-01 10:00:00.123456+00"},
+	{"time(0)", "time", "10:00:00.1234"},
+	{"timetz(1)", "timetz(4)", "10:00:00.1234+02"},
+	{"interval(0)", "interval", "1.2345 seconds"},
+	{"interval day", "interval(0)", "1 day 02:03:04"},
+	{"numeric(6,2)[]", "numeric(9,4)[]", "{1.2345,NULL}"},
+	{"real[]", "float8[]", "{0.123456789012}"},
+	{"timestamp(0)[]", "timestamp[]", "{2024-05-01 10:00:00.1234}"},
+	{"price", "rate", "1.2345"},
+	{"price[]", "rate[]", "{1.2345}"},
 }
 
 const createDomains = "CREATE DOMAIN price AS numeric(6,2); CREATE DOMAIN rate AS numeric(9,4)"
@@ -48,28 +42,27 @@ const createDomains = "CREATE DOMAIN price AS numeric(6,2); CREATE DOMAIN rate A
 // pairCopy copies a table that has a column for each pair. Row i has a value only in column i.
 type pairCopy struct {
 	*pipelineEnv
-	pairs  []typePair
 	blocks []string
 }
 
 // each expands a template for each pair, and joins the results.
 func (p *pairCopy) each(template, separator string) string {
 	var all []string
-	for i, x := range p.pairs {
-		all = append(all, strings.NewReplacer("#", fmt.Sprint(i), "$narrow", x.narrow, "$between", x.between, "$wide", x.wide, "$value", "'"+x.value+"'").Replace(template))
+	for i, x := range typePairs {
+		all = append(all, strings.NewReplacer("#", fmt.Sprint(i), "$narrow", x.narrow, "$wide", x.wide, "$value", "'"+x.value+"'").Replace(template))
 	}
 	return strings.Join(all, separator)
 }
 
-// startPairCopy copies columns of the given type into narrow ones. The words of variant select how.
-func startPairCopy(t *testing.T, schema *schema, variant, typ string, pairs []typePair) (*pairCopy, *connectortest.Running) {
-	p := &pairCopy{schema.pipelineEnv(t), pairs, []string{followTableT, "COPY(c, key=id, name=c, on_error=dlq)"}}
+// startPairCopy copies narrow columns. The words of variant select how.
+func startPairCopy(t *testing.T, schema *schema, variant string) (*pairCopy, *connectortest.Running) {
+	p := &pairCopy{schema.pipelineEnv(t), []string{followTableT, "COPY(c, key=id, name=c, on_error=dlq)"}}
 	p.dropSlots(t)
 	p.exec(t, "SET TimeZone = 'UTC'; DROP TABLE IF EXISTS t, c; CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE c (id int PRIMARY KEY, "+p.each("v# $narrow", ", ")+")")
 	p.exec(t, p.each("INSERT INTO t VALUES (#)", "; "))
 	if strings.Contains(variant, "contract") {
 		contract := "{apiVersion: v3.1.0, kind: DataContract, id: t, version: 1.0.0, status: active, schema: [{name: row, properties: [{name: id, logicalType: integer}, {name: op, logicalType: string}"
-		for i, x := range pairs {
+		for i, x := range typePairs {
 			logical := "string"
 			if strings.HasSuffix(x.wide, "[]") {
 				logical = "object"
@@ -81,16 +74,13 @@ func startPairCopy(t *testing.T, schema *schema, variant, typ string, pairs []ty
 		}
 		p.blocks[0] += underContract
 	}
-	if strings.Contains(variant, "uninspected") {
-		p.options.State = "" // The test then compiles without connecting to a source that has a contract.
-	}
 	if strings.Contains(variant, "added") {
 		p.blocks = []string{"FOLLOW(t, name=t, added_columns=more)", "COPY(c, key=id, name=c, on_error=dlq, added_columns=more)"}
 		r := p.start(p.blocks...)
 		r.Await("t", 1)
 		r.Stop()
 	}
-	p.exec(t, p.each("ALTER TABLE t ADD v# "+typ+"; UPDATE t SET v# = $value WHERE id = #", "; "))
+	p.exec(t, p.each("ALTER TABLE t ADD v# $narrow; UPDATE t SET v# = $value WHERE id = #", "; "))
 	r := p.start(p.blocks...)
 	p.awaitRounded(r)
 	return p, r
@@ -119,78 +109,24 @@ func (p *pairCopy) rejected() (all string) {
 	return all
 }
 
-// forgetPrecisions leaves the inferred sources as release 0.4 saved them.
-func (s *pipelineEnv) forgetPrecisions() {
-	file := filepath.Join(s.options.State, "checkpoint.json")
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = os.WriteFile(file, bytes.ReplaceAll(text, []byte(`"precisions"`), []byte(`"ignored"`)), 0o600)
-	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-// A column that has always been narrower than its source rounds, as in release 0.4.
-func testNarrowerColumns(t *testing.T, schema *schema) {
-	schema.exec(t, createDomains)
-	t.Run("uninspected", func(t *testing.T) {
-		_, r := startPairCopy(t, schema, "contract uninspected", "$wide", typePairs)
-		r.AwaitLog("whose type the compiler could not read")
-		r.Stop()
-	})
-	for _, variant := range []string{"inferred", "contract", "added"} {
-		t.Run(variant, func(t *testing.T) {
-			p, r := startPairCopy(t, schema, variant, "$wide", typePairs)
-			for run := range 3 {
-				if run > 0 {
-					p.exec(t, "UPDATE t SET id = id + 100")
-					r = p.start(p.blocks...)
-					p.awaitRounded(r)
-				}
-				r.Stop()
-				for i, x := range p.pairs {
-					if !strings.Contains(r.Log(), fmt.Sprintf("warning: column v%d of", i)) {
-						t.Errorf("run %d has no warning for %v", run, x)
-					}
-				}
-				if run == 0 {
-					p.forgetPrecisions()
-				}
-			}
-		})
-	}
-}
-
 // A copy rejects the digits that its source has gained.
 func testWidenedColumns(t *testing.T, schema *schema) {
 	schema.exec(t, createDomains)
-	for _, variant := range []string{"running", "stopped", "contract", "contract stopped", "added", "added stopped", "between", "between contract stopped", "released stopped"} {
+	for _, variant := range []string{"running", "stopped", "contract", "contract stopped", "added", "added stopped"} {
 		t.Run(variant, func(t *testing.T) {
-			is, typ := func(word string) bool { return strings.Contains(variant, word) }, "$narrow"
-			if is("between") {
-				typ = "$between"
-			}
-			p, r := startPairCopy(t, schema, variant, typ, slices.DeleteFunc(slices.Clone(typePairs), func(x typePair) bool {
-				return is("between") && x.between == "" || is("released") && !x.inferred
-			}))
-			if !is("between") && strings.Contains(r.Log(), "may round") {
-				t.Errorf("warning about equal types:\n%s", r.Log())
-			}
-			if is("stopped") {
+			stops := strings.Contains(variant, "stopped")
+			p, r := startPairCopy(t, schema, variant)
+			if stops {
 				r.Stop()
 			}
-			if is("released") {
-				p.forgetPrecisions()
-			}
 			p.exec(t, "ALTER TABLE t "+p.each("ALTER v# TYPE $wide", ", ")+"; "+p.each("INSERT INTO t (id, v#) VALUES (100 + #, $value)", "; ")+"; INSERT INTO t VALUES (999)")
-			if is("stopped") {
+			if stops {
 				r = p.start(p.blocks...)
 			}
 			p.awaitEqual(r, "VALUES (999)", "SELECT max(id) FROM c")
 			r.Stop()
 			p.want(t, "SELECT id FROM c WHERE id >= 100", "999\n")
-			for i, x := range p.pairs {
+			for i, x := range typePairs {
 				if !strings.Contains(p.rejected(), fmt.Sprintf("column v%d would round", i)) {
 					t.Fatalf("no dead letter for %v:\n%s", x, p.rejected())
 				}
@@ -201,9 +137,9 @@ func testWidenedColumns(t *testing.T, schema *schema) {
 
 // Each case stops at a value, and continues after its remedy.
 func testRoundingStopsTheRun(t *testing.T, schema *schema) {
-	for name, c := range map[string]struct{ language, source, alter, option string }{
-		"widened without rows": {"0.4", "real", "ALTER TABLE c ALTER v TYPE float8", ""},
-		"always narrower":      {"0.5", "float8", "", ", round=true"},
+	for name, c := range map[string]struct{ source, alter, option string }{
+		"widened without rows": {"real", "ALTER TABLE c ALTER v TYPE float8", ""},
+		"always narrower":      {"float8", "", ", round=true"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := schema.pipelineEnv(t)
@@ -211,7 +147,7 @@ func testRoundingStopsTheRun(t *testing.T, schema *schema) {
 			s.create(t, "id int PRIMARY KEY, v "+c.source+", n numeric(6,2), d date")
 			s.exec(t, "DROP TABLE IF EXISTS c; CREATE TABLE c (id int PRIMARY KEY, v real, n numeric(6,2), d date)")
 			start := func(option string) *connectortest.Running {
-				return connectortest.Start(t, s.dir, `@language("`+c.language+`") `+s.dsl(followTableT, "COPY(c, key=id, name=c"+option+")"), s.options)
+				return connectortest.Start(t, s.dir, s.dsl(followTableT, "COPY(c, key=id, name=c"+option+")"), s.options)
 			}
 			r := start("")
 			s.awaitEqual(r, "VALUES (1)", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'")
@@ -231,7 +167,7 @@ func testRoundedKeys(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.create(t, "id numeric(9,4) PRIMARY KEY")
 	s.exec(t, "CREATE TABLE c (id numeric(6,2) PRIMARY KEY); INSERT INTO t VALUES (1.2312)")
-	r := s.start(followTableT, copyToTableC)
+	r := s.start(followTableT, "COPY(c, key=id, name=c, round=true)")
 	r.Await("t", 1)
 	s.exec(t, "INSERT INTO t VALUES (2.3412); UPDATE t SET id = id + 0.001; DELETE FROM t WHERE id > 2; INSERT INTO t VALUES (3)")
 	s.awaitEqual(r, "SELECT round(id, 2) FROM t", "TABLE c")

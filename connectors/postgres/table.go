@@ -57,8 +57,6 @@ type sinkColumn struct {
 	carrier          bool   // likewise for the column that added_columns= names
 	unpacked         string // the expression that takes the column's value from the carrier, if it comes from there
 	unrounded        string // see unroundedType; set only if checks limits the rounding
-	precision        string // see connector.Column
-	narrowerThan     string // the precision of the source, if the column may round it with a warning
 	checks           string // more constraints for the staging table
 }
 
@@ -76,14 +74,14 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 	// The category check also covers domains, because a domain has the category of its base type. attgenerated is
 	// read through to_jsonb, because servers before version 12 do not have that column.
 	found, err := c.Query(ctx, `SELECT a.attname::text, format_type(a.atttypid, a.atttypmod), a.attnotnull, t.typoutput = 'interval_out'::regproc,
-			t.typcategory = 'A', t.typcategory = 'C', a.attidentity = 'a', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '', `+unroundedType+`, `+columnPrecision+`
+			t.typcategory = 'A', t.typcategory = 'C', a.attidentity = 'a', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '', `+unroundedType+`
 		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 		WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.oid)
 	if err != nil {
 		return nil, err
 	}
 	existing, err := pgx.CollectRows(found, func(r pgx.CollectableRow) (x sinkColumn, err error) {
-		return x, r.Scan(&x.name, &x.typeName, &x.required, &x.interval, &x.array, &x.composite, &x.identity, &x.generated, &x.unrounded, &x.precision)
+		return x, r.Scan(&x.name, &x.typeName, &x.required, &x.interval, &x.array, &x.composite, &x.identity, &x.generated, &x.unrounded)
 	})
 	if err != nil {
 		return nil, err

@@ -55,13 +55,6 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 	if !e.Follow {
 		return out, nil
 	}
-	precisions, err := precisionsOf(ctx, d.snapshot, d.relation.oid)
-	if err != nil {
-		return nil, explain(err, "inspect the columns")
-	}
-	for i, x := range out {
-		out[i].Precision = precisions[x.Name]
-	}
 	if err := typeEmptyLists(ctx, d.snapshot, d.relation, out); err != nil {
 		return nil, explain(err, "sample the array columns")
 	}

@@ -115,9 +115,6 @@ func (c *capture) watchedColumns() map[string]columnState {
 			continue
 		}
 		added := slices.Index(sent[len(c.encoder.columns):], a.Name)
-		if added >= 0 {
-			x.FirstPrecision = c.encoder.added[added].firstPrecision
-		}
 		if added >= 0 || a.Generated {
 			x.Definition = digest([]string{a.SQL, c.expressions[a.Name]})
 		}

@@ -20,7 +20,6 @@ type writer struct {
 	carried  []sinkColumn // the columns in the carrier of the current publication
 	version  string       // the version of the table definition when the columns were looked up
 	staging  string       // the name of the sink's staging table
-	warned   []string     // see warnOfColumn
 }
 
 // newWriter looks up a sink's table.
@@ -34,7 +33,6 @@ func (s *sinkSession) newWriter(ctx context.Context, e connector.Endpoint) (*wri
 	}
 	w := &writer{conn: s.conn, endpoint: endpoint, staging: stagingTable(len(s.writers))}
 	if err = w.loadMetadata(ctx, e.Columns); err == nil {
-		w.warnOfConversions()
 		return w, nil
 	}
 	if errors.Is(err, errNoTable) {

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/local"
@@ -16,7 +15,7 @@ func sqlStep(query string) string {
 }
 
 // shopPipeline has the sources orders and blocked. The second row of blocked is malformed if isBroken is set.
-func shopPipeline(t *testing.T, language, step string, isBroken bool) (dir, dsl string) {
+func shopPipeline(t *testing.T, step string, isBroken bool) (dir, dsl string) {
 	t.Helper()
 	dir = t.TempDir()
 	write(t, dir, "orders.csv", "cust,price,Sold At\n1,10,2024-01-01T10:00:00Z\n2,,2024-01-01T11:00:00Z\n3,-15,2024-01-02T10:00:00Z\n")
@@ -25,8 +24,7 @@ func shopPipeline(t *testing.T, language, step string, isBroken bool) (dir, dsl 
 		second = "2,x,y\n"
 	}
 	write(t, dir, "blocked.csv", "cust,why\n1,1\n"+second+strings.Repeat("9,9\n", 20))
-	return dir, fmt.Sprintf(`@language(%q)
-Scenario: Shop
+	return dir, fmt.Sprintf(`Scenario: Shop
 
 @source("file://orders.csv")
 
@@ -41,7 +39,7 @@ Scenario: Shop
 @sink("file://out.jsonl")
 
 @dlq("file://bad.jsonl")
-`, language, step)
+`, step)
 }
 
 func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
@@ -109,7 +107,7 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 		{sqlStep("SELECT cust FROM blocked EXCEPT SELECT cust FROM orders"), true, false},
 	} {
 		t.Run(tt.step, func(t *testing.T) {
-			dir, dsl := shopPipeline(t, "0.5", tt.step, tt.isBroken)
+			dir, dsl := shopPipeline(t, tt.step, tt.isBroken)
 			o := run(t, dir, dsl)
 			if !tt.excludes {
 				if o.err != nil || o.deadLetters[0] == "" {
@@ -118,34 +116,27 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 				return
 			}
 			o.wantError(t, "reject row")
-			if o := run(t, dir, strings.Replace(dsl, "0.5", "0.4", 1)); o.err != nil || !strings.Contains(warnings(t, dir), "should exclude") {
-				t.Errorf("language 0.4: got %v and %q, want a warning", o.err, warnings(t, dir))
-			}
 		})
 	}
 	for _, choice := range []string{", on_error=dlq)", ", on_error=skip)", ", max_rejected=1)", `) @dlq("file://own.jsonl")`} {
-		dir, dsl := shopPipeline(t, "0.5", where(notIn), true)
+		dir, dsl := shopPipeline(t, where(notIn), true)
 		if o := run(t, dir, strings.Replace(dsl, `"])`, `"]`+choice, 1)); o.err != nil || len(o.rows) != 2 {
 			t.Errorf("%s: got %q, %v; want two rows", choice, o.rows, o.err)
 		}
 	}
 }
 
-func TestLargeIntegersOfLanguage04NameTheRemedy(t *testing.T) {
-	const remedy = `@language("0.5")`
+func TestLargeIntegersKeepTheirDigits(t *testing.T) {
 	for _, value := range []string{"coalesce(u, 0)", "max(CASE WHEN cust > 0 THEN u ELSE 0 END)", "greatest(u, 1)", "u::hugeint"} {
 		step := sqlStep("SELECT " + value + " AS x FROM (SELECT cust, nullif('1844674407370955161' || cust, '')::ubigint AS u FROM orders WHERE cust = 1)")
-		dir, dsl := shopPipeline(t, "0.4", strings.Replace(step, "name=q", "name=q, on_error=fail", 1), false)
-		if o := run(t, dir, dsl); !strings.Contains(errs.HintOf(o.err), remedy) || !strings.Contains(warnings(t, dir), remedy) {
-			t.Errorf("%s: got %v and %q, want both to name the remedy", value, o.err, warnings(t, dir))
-		}
-		run(t, dir, strings.Replace(dsl, "0.4", "0.5", 1)).wantRows(t, `{"x":18446744073709551611}`)
+		dir, dsl := shopPipeline(t, step, false)
+		run(t, dir, dsl).wantRows(t, `{"x":18446744073709551611}`)
 	}
 }
 
 func TestQualityRulesInSQL(t *testing.T) {
-	withRule := func(language, keys string) (dir, dsl string) {
-		return shopPipeline(t, language, `@step("limit", n=9, from=orders) @quality("sql", name=r, severity=warn, `+keys+")", false)
+	withRule := func(keys string) (dir, dsl string) {
+		return shopPipeline(t, `@step("limit", n=9, from=orders) @quality("sql", name=r, severity=warn, `+keys+")", false)
 	}
 	for keys, want := range map[string]string{
 		`holds="price BETWEEN 0 AND 100"`:                                            "2 rows!",
@@ -156,18 +147,16 @@ func TestQualityRulesInSQL(t *testing.T) {
 		`query="SELECT count(*) FROM orders WHERE cust > 5"`:                         "0",
 		`query="SELECT price FROM orders WHERE cust > 5"`:                            "no value!",
 	} {
-		for _, language := range []string{"0.4", "0.5"} {
-			t.Run(keys, func(t *testing.T) {
-				dir, dsl := withRule(language, keys)
-				res, err := runPlan(t, dir, planOf(t, dir, dsl), local.Options{})
-				if err != nil {
-					t.Fatal(err)
-				}
-				if got := strings.Join(formatResults(res.Quality), " "); got != "r="+want {
-					t.Errorf("got %s, want %s", got, want)
-				}
-			})
-		}
+		t.Run(keys, func(t *testing.T) {
+			dir, dsl := withRule(keys)
+			res, err := runPlan(t, dir, planOf(t, dir, dsl), local.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := strings.Join(formatResults(res.Quality), " "); got != "r="+want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		})
 	}
 	for keys, want := range map[string]string{
 		`mustBe=0`:                         "either holds= or query=",
@@ -177,7 +166,7 @@ func TestQualityRulesInSQL(t *testing.T) {
 		`query="SELECT prise FROM orders"`: "p.dsl:12:87:",
 		`query="SELECT price FROM orders"`: "more than one row",
 	} {
-		dir, dsl := withRule("0.5", keys)
+		dir, dsl := withRule(keys)
 		run(t, dir, dsl).wantError(t, want)
 	}
 }
@@ -221,7 +210,7 @@ func TestExamplesOfQueries(t *testing.T) {
 		{"SELECT b.price FROM orders a LEFT JOIN orders b ON a.cust = b.price", "| cust | price | -> price |\n| 2 | 2 | 2 |\n| 1 | 2 | - |", "", true},
 	} {
 		t.Run(tt.query, func(t *testing.T) {
-			dir, dsl := shopPipeline(t, "0.5", sqlStep(tt.query), false)
+			dir, dsl := shopPipeline(t, sqlStep(tt.query), false)
 			if tt.follows {
 				dsl = strings.Replace(dsl, `orders.csv"`, `orders*.csv", name=orders, follow=true`, 1)
 				dsl = strings.Replace(dsl, `@discard("unused", name=d2, from=blocked)`, "", 1)

@@ -31,8 +31,8 @@ func TestComputedIntervalInLaterSteps(t *testing.T) {
 	if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	if got := outputOf(t, r, "result.csv"); got != "i\n10 months\n" || r.Plans[0].Version != 5 {
-		t.Errorf("got %q from a plan of version %d", got, r.Plans[0].Version)
+	if got := outputOf(t, r, "result.csv"); got != "i\n10 months\n" {
+		t.Errorf("got %q", got)
 	}
 	r = compileWithData(t, pipelineOf(`"file://n.csv"`, first, "@step(\"sort\", by=[i])\n\n"), "n.csv", months)
 	if text := r.Diags.Render(); text != "" {
@@ -152,18 +152,6 @@ func TestPostgresDialect(t *testing.T) {
 	}
 }
 
-// A stream of language 0.4 keeps the steps of that release, because its checkpoints find their state by them.
-func TestFrozenQueryWarnsOfItsFaults(t *testing.T) {
-	for language, want := range map[string]int{"0.4": 4, "0.5": 5} {
-		dsl := fmt.Sprintf("@language(%q)\n", language) + pipelineOf(`"file://in/*.csv", follow=true`, sqlStep("q", "SELECT date(s), s::json::int[] FROM t"))
-		r := compileWithData(t, dsl, "in/a.csv", "s\nx\n")
-		text := r.Diags.Render()
-		if r.Diags.HasErrors() || r.Plans[0].Version != want || strings.Contains(text, "the day in UTC") != (language == "0.4") {
-			t.Errorf("language %s: want plan version %d, and a warning only in 0.4; got %q", language, want, text)
-		}
-	}
-}
-
 func TestNamesWithASchema(t *testing.T) {
 	for query, isValid := range map[string]bool{
 		"SELECT db.t.s FROM db.t":    true,
@@ -180,26 +168,24 @@ func TestNamesWithASchema(t *testing.T) {
 
 func TestTryCastDoesNotIgnoreALength(t *testing.T) {
 	for _, typ := range []string{"int[3]", "int[2][]", "int ARRAY[3]"} {
-		dsl := `@language("0.5")` + "\n" + pipelineOf(`"file://n.csv"`, sqlStep("q", "SELECT TRY_CAST(n AS "+typ+") FROM t"))
+		dsl := pipelineOf(`"file://n.csv"`, sqlStep("q", "SELECT TRY_CAST(n AS "+typ+") FROM t"))
 		if text := compileWithData(t, dsl, "n.csv", "n\nx\n").Diags.Render(); !strings.Contains(text, "a list with a length") {
 			t.Errorf("%s: got %q", typ, text)
 		}
 	}
 }
 
-func TestTextIsInfiniteOnlyInTheNewestLanguage(t *testing.T) {
-	for language, want := range map[string]string{"0.4": "0,0,1", "0.5": "1,1,1"} {
-		query := "SELECT count(TRY_CAST(s AS date)) AS a, count(TRY_CAST(s AS timestamptz)) AS b, count(*) FILTER (year(TRY_CAST(s AS date)) IS NULL) AS c FROM t WHERE s <> 'x'"
-		r := compileWithData(t, fmt.Sprintf("@language(%q)\n", language)+pipelineOf(`"file://s.csv"`, sqlStep("q", query)), "s.csv", "s\nx\ninfinity\n")
-		if r.Diags.HasErrors() {
-			t.Fatal(r.Diags.Render())
-		}
-		if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
-			t.Fatal(err)
-		}
-		if got := outputOf(t, r, "result.csv"); got != "a,b,c\n"+want+"\n" {
-			t.Errorf("language %s: got %q, want %s", language, got, want)
-		}
+func TestTextCanBeInfinite(t *testing.T) {
+	query := "SELECT count(TRY_CAST(s AS date)) AS a, count(TRY_CAST(s AS timestamptz)) AS b, count(*) FILTER (year(TRY_CAST(s AS date)) IS NULL) AS c FROM t WHERE s <> 'x'"
+	r := compileWithData(t, pipelineOf(`"file://s.csv"`, sqlStep("q", query)), "s.csv", "s\nx\ninfinity\n")
+	if r.Diags.HasErrors() {
+		t.Fatal(r.Diags.Render())
+	}
+	if _, err := local.Run(t.Context(), r.Plans[0], r.Dir, nil, stock.Program(), local.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := outputOf(t, r, "result.csv"); got != "a,b,c\n1,1,1\n" {
+		t.Errorf("got %q, want 1,1,1", got)
 	}
 }
 

@@ -198,18 +198,18 @@ type Column struct {
 	// Declared is the column's full type, as DESCRIBE prints it: for example SMALLINT, UUID or STRUCT(id INTEGER, day
 	// DATE)[]. It replaces the Type and Layout of a source's column. It may be empty.
 	Declared string `json:"declared,omitempty"`
-	// Precision says how finely a captured table stores a number or a time, or an array of them. It is the number of
-	// digits after the decimal point, the last field of an interval without seconds, such as "month", or one of the
-	// constants below. In the result of Types, empty means PrecisionAny.
+	// Precision says how finely a captured table stores a number or a time.
+	//
+	// Deprecated: Runink neither reads nor sets it.
 	Precision string `json:"precision,omitempty"`
 }
 
 // Values of Column.Precision.
 const (
-	PrecisionDay     = "day"     // a date
-	PrecisionReal    = "real"    // a 32-bit float
-	PrecisionAny     = "any"     // a 64-bit float, or a type without a limit
-	PrecisionUnknown = "unknown" // only in Usage.Copied: the compiler could not reach the source
+	PrecisionDay     = "day"  // a date
+	PrecisionReal    = "real" // a 32-bit float
+	PrecisionAny     = "any"  // a 64-bit float, or a type without a limit
+	PrecisionUnknown = "unknown"
 )
 
 // Prefixes of Column.Native.
