@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql"
 )
 
@@ -186,7 +187,7 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 		s.unsampledNulls = true
 	}
 	b.NumericTextColumns, b.SampledShapes = t.NumericTextColumns(), t.SampledShapes()
-	b.InferredJSONColumns = inferredJSONColumns(t, b.SampledShapes)
+	b.Guesses = guessesOf(t, b.SampledShapes)
 	for name, values := range t.Categories {
 		if s.hasQuery {
 			setSampledShape(b, name, sql.CategoricalShape(values))
@@ -202,6 +203,24 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 	}
 	sc.Pos = plan.Pos{File: file}
 	return s.registerSchema(sc)
+}
+
+// guessesOf returns graph.Block.Guesses for a sampled source.
+func guessesOf(t *infer.Table, sampledShapes map[string]string) map[string]logical.Guess {
+	guesses := map[string]logical.Guess{}
+	for _, f := range t.Fields {
+		if !t.IsInferred(f.Name) {
+			continue
+		}
+		typ := sql.FieldType(&f, func(field string) string { return sampledShapes[field] })
+		if typ.Contains(types.JSONKind) {
+			guesses[f.Name] |= logical.GuessedJSON
+		}
+		if typ.IsNested() {
+			guesses[f.Name] |= logical.GuessedParts
+		}
+	}
+	return guesses
 }
 
 func isNumber(f plan.Field) bool { return f.Type == "int64" || f.Type == "float64" }
@@ -226,15 +245,4 @@ func learnXMLShapes(b *graph.Block) {
 	if opts := b.FileOptions(); nested && opts.SourceFormat == "xml" && opts.XML == nil {
 		b.ReadOptions.XML = &plan.XMLShapes{Infer: true}
 	}
-}
-
-// inferredJSONColumns returns the columns that are or contain JSON, although nobody has declared that.
-func inferredJSONColumns(t *infer.Table, sampledShapes map[string]string) (names []string) {
-	sampledShape := func(field string) string { return sampledShapes[field] }
-	for _, f := range t.Fields {
-		if t.IsInferred(f.Name) && sql.FieldType(&f, sampledShape).Contains(types.JSONKind) {
-			names = append(names, f.Name)
-		}
-	}
-	return names
 }

@@ -138,7 +138,7 @@ func (x *expansion) table(name string, st *graph.Stream) (*logical.Table, error)
 		x.blocks[name] = st.Block
 		x.tables[name] = &logical.Table{Stream: name, Fields: st.Schema.Fields, Statistics: x.s.statistics(st.Block), Unbounded: st.Block.IsStreaming()}
 		x.tables[name].SampledShape = st.Block.SampledShape
-		x.tables[name].MayHaveInferredJSON = st.Block.MayHaveInferredJSON
+		x.tables[name].Guesses = st.Block.GuessesAbout
 		x.tables[name].Changes = st.IsChangelog() || cdc.CanBeTable(st.Block)
 		if st.Block.IsStreaming() {
 			x.tables[name].Operation, x.tables[name].HidesOperation = cdc.OperationOf(st.Block), cdc.HasUnreadOperation(st.Block)

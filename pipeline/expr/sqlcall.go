@@ -20,6 +20,8 @@ const (
 	SQLFinite = sqlfn.Prefix + "finite"
 	// sql_as(x, shape) converts a JSON value or a member to the type that the text of a plan.Shape describes.
 	sqlAs = sqlfn.Prefix + "as"
+	// sql_checked_as is like sql_as, for a member whose declared type was guessed.
+	sqlCheckedAs = sqlfn.Prefix + "checked_as"
 	// sql_ordered(a < b) is a comparison in which NaN equals itself, and is greater than every number.
 	sqlOrdered = sqlfn.Prefix + "ordered"
 	// sql_mod(a, b) is the remainder of two decimals.
@@ -66,8 +68,8 @@ func (p *builder) sqlCall(name string, args []*Node) (*Node, error) {
 	case name == sqlZoned && len(args) == 2 && args[0].Kind == Time:
 		args[0].Zoned = &args[1].Bool
 		return args[0], nil
-	case name == sqlAs && len(args) == 2:
-		return p.convertJSON(args[0], ParseShape(args[1].Text))
+	case (name == sqlAs || name == sqlCheckedAs) && len(args) == 2:
+		return p.convertJSON(args[0], ParseShape(args[1].Text), name == sqlAs)
 	case name == sqlMod && len(args) == 2:
 		if l, r := unify(args[0], args[1]); l.Kind == Decimal && r.Kind == Decimal {
 			return &Node{Op: OpMod, Kind: Decimal, Scale: l.Scale, Args: []*Node{l, r}}, nil
@@ -142,13 +144,13 @@ func NestedType(s plan.Shape) string {
 }
 
 // convertJSON builds sql_as. Unless a file's schema guarantees the type, a value of another type fails its row.
-func (p *builder) convertJSON(x *Node, to plan.Shape) (*Node, error) {
+func (p *builder) convertJSON(x *Node, to plan.Shape, trustsColumn bool) (*Node, error) {
 	if x.Op == OpCall && x.Path == nil && x.Kind != JSON && x.Args[0].Path != nil {
 		x = x.Args[0] // The column has TypedMembers.
 	}
 	kind, _ := KindOf(to.Type)
 	m, declared := x.Member(p.fields)
-	declared, x.converted = declared && m.Unknown == "" && m.Shape.String() == to.String(), true
+	declared, x.converted = trustsColumn && declared && m.Unknown == "" && m.Shape.String() == to.String(), true
 	var err error
 	switch {
 	case kind == JSON && x.Kind == JSON:

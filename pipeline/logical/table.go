@@ -20,10 +20,27 @@ type Table struct {
 	Operation string
 	// HidesOperation is true if a query gets Operation only by naming it, because the database's table has no such column.
 	HidesOperation bool
-	// MayHaveInferredJSON reports whether a field, or a part of it, may be JSON only because its sampled values had no common type. It may be nil.
-	MayHaveInferredJSON func(field string) bool
+	// Guesses returns what may have been guessed about a field. It may be nil.
+	Guesses func(field string) Guess
 
 	ReadAsEvents bool // the query names the hidden Operation, so each change is a row
+}
+
+// Guess is a set of facts about a nested column that come from a sample of its values, and that no schema guarantees.
+type Guess uint8
+
+// The members of a Guess.
+const (
+	GuessedJSON  Guess = 1 << iota // the column, or a part of it, is JSON because its sampled values had no common type
+	GuessedParts                   // the names and types of its members and elements
+)
+
+// GuessesAbout returns what may have been guessed about a field.
+func (t *Table) GuessesAbout(field int) Guess {
+	if t.Guesses == nil {
+		return 0
+	}
+	return t.Guesses(t.Fields[field].Name)
 }
 
 // Statistics provides estimates about a table. They affect the speed of a query and the order of its rows.

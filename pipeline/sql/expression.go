@@ -66,7 +66,7 @@ func (e *exprBinder) bind(node syntax.Expr) *logical.Expr {
 	if b, ok := node.(*bound); ok {
 		return b.value
 	}
-	s := *settle(e.bindNode(node))
+	s := *settle(e.checkedPart(e.bindNode(node)))
 	s.Written = cmp.Or(e.statement.Written(node), s.Written)
 	if _, isCall := node.(*syntax.Call); isCall && s.Op == logical.OpColumn && s.Column.Origin.Table == nil && s.Column.Written == "" {
 		s.Column.Written = s.Label()

@@ -102,7 +102,7 @@ func (e *exprBinder) starColumns(n *syntax.Star) (targets []target) {
 func (e *exprBinder) members(of syntax.Expr) (targets []target) {
 	whole := e.bind(of)
 	for _, name := range memberNames(whole.Type) {
-		targets = append(targets, target{name, settle(member(of.Pos(), whole, name))})
+		targets = append(targets, target{name, settle(e.checkedPart(member(of.Pos(), whole, name)))})
 	}
 	if targets == nil {
 		fail(of.Pos(), "use a table or a struct", "a value of type %s has no known members", typeName(whole.Type))
@@ -112,7 +112,8 @@ func (e *exprBinder) members(of syntax.Expr) (targets []target) {
 		ref, ok := n.(*syntax.Name)
 		return ok && len(ref.Path) > 1
 	}
-	if logical.IsSampled(whole.Type) && !slices.ContainsFunc(e.stmt.GroupBy, isPath) {
+	isGuessed := logical.IsSampled(whole.Type) || e.reliesOn(logical.GuessedParts, whole)
+	if isGuessed && !slices.ContainsFunc(e.stmt.GroupBy, isPath) {
 		targets[0].value = settle(rejectOtherMembers(whole, targets[0].value))
 	}
 	return targets

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -64,8 +65,8 @@ type Block struct {
 	BadOptions         bool                // source: an option is invalid and has been reported, so its files would be misread
 	NumericTextColumns []string            // source without a contract: text columns whose sampled values are all numbers
 	FallbackColumns    []string            // source without a contract: see infer.Table.FallbackColumns
-	// InferredJSONColumns lists the columns of a source that are or contain JSON because of their sampled values.
-	InferredJSONColumns []string
+	// Guesses holds, by column, what the nested types of a source owe to its sampled values.
+	Guesses map[string]logical.Guess
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
 	SampledShapes map[string]string
 	// OrderedFallbacks lists the FallbackColumns that some block orders.

@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/infer"
+	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/operator"
 )
 
@@ -99,6 +100,28 @@ func (b *Block) SourceOfColumn(column string) (*Block, string) {
 	return nil, ""
 }
 
+// GuessesAbout returns what its source has guessed about a column. A computed column may come from any column upstream.
+func (b *Block) GuessesAbout(column string) logical.Guess {
+	if source, name := b.SourceOfColumn(column); source != nil {
+		return source.Guesses[name]
+	}
+	return b.upstreamGuesses(map[*Block]bool{})
+}
+
+func (b *Block) upstreamGuesses(visited map[*Block]bool) (all logical.Guess) {
+	if visited[b] {
+		return 0
+	}
+	visited[b] = true
+	for _, guess := range b.Guesses {
+		all |= guess
+	}
+	for _, in := range b.Upstream() {
+		all |= in.Block.upstreamGuesses(visited)
+	}
+	return all
+}
+
 // inputOfColumn is like SourceOfColumn, but goes back only one block.
 func (b *Block) inputOfColumn(column string) (*Stream, string) {
 	if b.Step == nil || b.Binding != nil || slices.Contains(b.Properties().Unnests, column) {
@@ -122,20 +145,4 @@ func (b *Block) inputOfColumn(column string) (*Stream, string) {
 		}
 	}
 	return nil, ""
-}
-
-// MayHaveInferredJSON reports whether a column is one of a source's InferredJSONColumns, or may be computed from one.
-func (b *Block) MayHaveInferredJSON(column string) bool {
-	if source, name := b.SourceOfColumn(column); source != nil {
-		return slices.Contains(source.InferredJSONColumns, name)
-	}
-	return b.readsInferredJSON(map[*Block]bool{})
-}
-
-func (b *Block) readsInferredJSON(visited map[*Block]bool) bool {
-	if visited[b] {
-		return false
-	}
-	visited[b] = true
-	return len(b.InferredJSONColumns) > 0 || slices.ContainsFunc(b.Upstream(), func(in *Stream) bool { return in.Block.readsInferredJSON(visited) })
 }

@@ -12,6 +12,9 @@ import (
 // plan.Shape, and the literal keys of a path.
 const Part = "$part"
 
+// GuessedPart is like Part, but rejects a value of another type even if the column declares the part's type.
+const GuessedPart = "$guessed_part"
+
 const negativeOffset = `fail("the offset of a frame must not be negative or null")`
 
 // syntaxBodies holds the operations into which the binder translates SQL's syntax. The binder has checked their arguments,
@@ -100,6 +103,11 @@ func addSyntax(t table) {
 	for name := range strings.FieldsSeq(directSyntax) {
 		t.add("$"+name, takesArgumentsOf(direct(name)))
 	}
+	t.add(Part, selectsPart("sql_as"))
+	t.add(GuessedPart, selectsPart("sql_checked_as"))
+}
+
+func selectsPart(conversion string) Overload {
 	// A value of the wrong type is a fault of the table, so it does not matter where the query finds it.
 	part := takes(anyValue, types.Text, anyValue).orMore().infallible().inlines(given, "")
 	part.bodyFor = func(args []types.Type) Body {
@@ -107,9 +115,9 @@ func addSyntax(t table) {
 		for i := 2; i < len(args); i++ {
 			fmt.Fprintf(&path, "[{%d}]", i)
 		}
-		return Body("sql_as({0}" + path.String() + ", {1})")
+		return Body(conversion + "({0}" + path.String() + ", {1})")
 	}
-	t.add(Part, part)
+	return part
 }
 
 func takesArgumentsOf(body Body) Overload {
