@@ -106,13 +106,10 @@ func TestMembersOfStructs(t *testing.T) {
 		{"copied", "in.parquet", file, "", x("bill.total"), `{"x":"9"} {"x":"100"}`, `types=["bill=struct"]`},
 		{"copied with types", "in.parquet", file, `, types=["bill=struct"]`, x("bill.total"), `{"x":9} {"x":100}`, ""},
 		{"used as text", "in.parquet", file, "", x("bill.total == '9'"), `{"x":true} {"x":false}`, ""},
-		{"misspelt", "in.parquet", file, "", x("bill.totl"), `{"x":null} {"x":null}`, `did you mean "total"`},
-		{"misspelt further down", "in.parquet", file, "", x("bill.lines[0].prise"), `{"x":null} {"x":null}`, `did you mean "price"`},
+		{"misspelt", "in.parquet", file, "", x("bill.totl"), "", `did you mean "total"`},
+		{"misspelt further down", "in.parquet", file, "", x("bill.lines[0].prise"), "", `did you mean "price"`},
 		{"of later files", "in.parquet", file, "", x("bill.customer"), `{"x":null} {"x":null}`, `no member "customer"`},
 	})
-	dir := t.TempDir()
-	write(t, dir, "in.parquet", file)
-	run(t, dir, "@language(0.5) "+readPipeline("in.parquet", "", x("bill.totl")...)).wantError(t, `did you mean "total"`)
 }
 
 // The type of a list does not depend on its values, and null, NaN and infinity survive a copy to each format.
@@ -133,17 +130,12 @@ func TestListsWithNullsAndNaN(t *testing.T) {
 	}
 }
 
-func TestWideDecimalsUsedAsText(t *testing.T) {
+func TestWideDecimalsAreTextOnlyOnRequest(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "ids.csv", "id\n7\n8\n")
-	write(t, dir, "names.jsonl", `{"id":"7","name":"Ada"}`)
 	run(t, dir, pipelineWith("ids.csv", `@step("cast", id="decimal(38,0)")`, "in.parquet")).wantRows(t)
-	run(t, dir, readPipeline("in.parquet", "", `"filter", where="id == '7'"`)).wantRows(t, `{"id":"7"}`)
-	if !strings.Contains(warnings(t, dir), "uses it as text") {
-		t.Errorf("warnings = %s, want \"uses it as text\"", warnings(t, dir))
-	}
-	run(t, dir, readPipeline("in.parquet", "", `"derive", id="tryFloat(id)"`)).wantRows(t, `{"id":7}`, `{"id":8}`)
-	run(t, dir, withSecondSource("names.jsonl", readPipeline("in.parquet", "", `"join", from=in, with=other, on=id, kind=semi`))).wantRows(t, `{"id":"7"}`)
+	run(t, dir, readPipeline("in.parquet", "", `"filter", where="id == '7'"`)).wantError(t, "not defined for decimal and string")
+	run(t, dir, readPipeline("in.parquet", `, types=["id=string"]`, `"filter", where="id == '7'"`)).wantRows(t, `{"id":"7"}`)
 }
 
 // withSecondSource adds the source "other" to a pipeline.

@@ -64,8 +64,8 @@ func TestCompressedAndConvertedFiles(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if p := r.Plans[0]; p.Version != 3 || !p.Find("in").HasExtendedFormat() {
-				t.Errorf("plan version = %d, source options = %+v; want version 3 and an extended format", p.Version, p.Find("in").FileOptions())
+			if p := r.Plans[0]; !p.Find("in").HasExtendedFormat() {
+				t.Errorf("source options = %+v; want an extended format", p.Find("in").FileOptions())
 			}
 		})
 	}

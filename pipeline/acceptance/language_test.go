@@ -8,7 +8,13 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-func TestLanguageVersionSelectsDefaults(t *testing.T) {
+// sourceAndStep returns a pipeline whose source is named src. keys holds further arguments of the source.
+func sourceAndStep(file, keys, step string) string {
+	source := `@source("file://` + file + `", name=src` + keys + ")"
+	return strings.Join([]string{"\nFeature: F", source, step, `@sink("file://out.jsonl")`, `@dlq("file://bad.jsonl")`}, "\n\n")
+}
+
+func TestDefaultReadingsAndTheirOptions(t *testing.T) {
 	const (
 		prices  = "p\n1.1\n1.10\n"
 		group   = `@step("aggregate", key=[p], n="count()")`
@@ -20,50 +26,36 @@ func TestLanguageVersionSelectsDefaults(t *testing.T) {
 		both    = `<r><e a="1"/><e a="2"><a>3</a></e></r>`
 		spaces  = `<r xmlns:s="u"><e><a>1</a><s:a>2</s:a></e><e><a>3</a></e></r>`
 		pickA   = `@step("select", fields=[a])`
-		v4, v5  = `@language("0.4")`, `@language(0.5)`
 		day     = `@param("day", default=x)`
 		queryAt = "@step(\"sql\")\n\"\"\"\nSELECT %s AS v FROM src LIMIT 1\n\"\"\""
 	)
 	query := func(value string) string { return strings.Replace(queryAt, "%s", value, 1) }
 	for name, c := range map[string]struct{ section, file, data, keys, step, rows, warning string }{
 		"section numbers":            {"", "in.csv", prices, "", group, `{"p":"1.1","n":1} {"p":"1.10","n":1}`, `types=["p=float64"]`},
-		"section numbers in 0.4":     {v4, "in.csv", prices, "", group, `{"p":"1.1","n":1} {"p":"1.10","n":1}`, `types=["p=float64"]`},
 		"prices by option":           {"", "in.csv", prices, `, types=["p=float64"]`, group, `{"p":1.1,"n":2}`, ""},
-		"prices in 0.5":              {v5, "in.csv", prices, "", group, `{"p":1.1,"n":2}`, `types=["p=string"]`},
-		"nulls":                      {"", "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
-		"nulls in 0.5":               {v5, "in.csv", nulls, "", add, `{"a":1,"b":null} {"a":2,"b":5}`, ""},
-		"stated nulls":               {"@nulls(reject) " + v5, "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
-		"blanks":                     {"", "in.jsonl", blanks, "", "", `{"n":"1"} {"n":""}`, ""},
+		"nulls":                      {"", "in.csv", nulls, "", add, `{"a":1,"b":null} {"a":2,"b":5}`, ""},
+		"stated nulls":               {"@nulls(reject)", "in.csv", nulls, "", add, `{"a":2,"b":5}`, ""},
+		"blanks":                     {"", "in.jsonl", blanks, "", "", `{"n":1} {"n":null}`, ""},
 		"summed blanks":              {"", "in.jsonl", blanks, "", query("sum(n)"), `{"v":1}`, ""},
-		"blanks as text in 0.5":      {v5, "in.jsonl", blanks, "", `@step("filter", where="n != ''")`, `{"n":"1"}`, ""},
-		"fraction":                   {"", "in.xml", `<e v=".5"/>`, "", "", `{"v":".5"}`, ""},
-		"fraction in 0.5":            {v5, "in.xml", `<e v=".5"/>`, "", "", `{"v":0.5}`, ""},
+		"blanks as text":             {"", "in.jsonl", blanks, "", `@step("filter", where="n != ''")`, `{"n":"1"}`, ""},
+		"fraction":                   {"", "in.xml", `<e v=".5"/>`, "", "", `{"v":0.5}`, ""},
 		"attribute or child":         {"", "in.xml", `<r><e a="1"/><e><a>2</a></e></r>`, "", "", `{"a":1} {"a":2}`, ""},
-		"attribute and child":        {"", "in.xml", both, "", pickA, `{"a":null} {"a":3}`, `as_written=["attribute a"]`},
-		"attribute in 0.5":           {v5, "in.xml", both, "", pickA, `{"a":null} {"a":3}`, ""},
+		"attribute and child":        {"", "in.xml", both, "", pickA, `{"a":null} {"a":3}`, ""},
 		"attribute as written":       {"", "in.xml", both, `, as_written=["attribute a"]`, pickA, `{"a":1} {"a":3}`, ""},
-		"namespaces":                 {"", "in.xml", spaces, "", "", `{"a":1,"s:a":2} {"a":3,"s:a":null}`, `as_written=["*:a"]`},
+		"namespaces":                 {"", "in.xml", spaces, "", "", `{"a":1,"s:a":2} {"a":3,"s:a":null}`, ""},
 		"namespaces as one":          {"", "in.xml", spaces, `, as_written=["*:a"]`, "", `{"a":[1,2]} {"a":3}`, ""},
-		"list that a step reads":     {"", "in.xml", books, "", `@step("derive", au="string(au)")`, `{"au":"[\"x\"]"} {"au":"[\"y\",\"z\"]"}`, `as_written=["au"]`},
-		"filtered partition":         {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", `@step("filter", where="shop != nil")` + "\n\n" + pickA, `{"a":1}`, `null=[""]`},
-		"partition in a condition":   {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", `@discard("x", when="shop == 'x'")` + "\n\n" + `@step("select", fields=[a], when="otherwise")`, `{"a":1}`, `null=[""]`},
-		"unused partition":           {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", pickA, `{"a":1}`, ""},
-		"blanks in 0.5":              {v5, "in.jsonl", blanks, "", "", `{"n":1} {"n":null}`, ""},
 		"blanks declared as text":    {"", "in.jsonl", blanks, `, types=["n=string"]`, "", `{"n":"1"} {"n":""}`, ""},
-		"blanks declared as numbers": {"", "in.jsonl", blanks, `, types=["n=int64"]`, "", `{"n":1}`, ""},
-		"declared numbers in 0.5":    {v5, "in.jsonl", blanks, `, types=["n=int64"]`, "", `{"n":1} {"n":null}`, ""},
+		"blanks declared as numbers": {"", "in.jsonl", blanks, `, types=["n=int64"]`, "", `{"n":1} {"n":null}`, ""},
 		"blanks that a step tests":   {"", "in.jsonl", blanks, "", `@step("derive", n="n == '' ? 0 : int(n)")`, `{"n":1} {"n":0}`, ""},
 		"blanks that a query tests":  {"", "in.jsonl", blanks, "", query("count(nullif(n, ''))"), `{"v":1}`, ""},
 		"exploded object":            {"", "in.jsonl", `{"o":{"a":1}}`, "", `@step("explode", field=o)`, `{"o":{"a":1}}`, "values(o)"},
-		"list":                       {"", "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, `as_written=["au"]`},
-		"list in 0.4":                {v4, "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
+		"list":                       {"", "in.xml", books, "", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
 		"requested list":             {"", "in.xml", books, ", lists=[au]", "", `{"au":["x"]} {"au":["y","z"]}`, ""},
 		"list as written":            {"", "in.xml", books, ", as_written=[au]", "", `{"au":"x"} {"au":["y","z"]}`, ""},
 		"exploded list":              {"", "in.xml", books, "", `@step("explode", field=au)`, `{"au":"x"} {"au":"y"} {"au":"z"}`, ""},
-		"object":                     {"", "in.xml", titles, "", "", `{"t":{"text":"x"}} {"t":{"id":1,"text":"y"}}`, `as_written=["t"]`},
+		"object":                     {"", "in.xml", titles, "", "", `{"t":{"text":"x"}} {"t":{"id":1,"text":"y"}}`, ""},
 		"object as written":          {"", "in.xml", titles, ", as_written=[t]", "", `{"t":"x"} {"t":{"id":1,"text":"y"}}`, ""},
-		"header":                     {"", "in.csv", "Account:,A-17\nitem,n\nx,1\ny,2\n", "", "", `{"item":"x","n":1} {"item":"y","n":2}`, "header_row="},
-		"empty partition":            {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", "", `{"a":1,"shop":""}`, `null=[""]`},
+		"empty partition":            {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", "", `{"a":1,"shop":""}`, ""},
 		"null partition":             {"", "shop=/in.csv", "a\n1\n", `, hive_partitioning=true, null=[""]`, "", `{"a":1,"shop":null}`, ""},
 		"quoted parameter":           {day, "in.csv", nulls, "", query("'${day}'"), `{"v":"${day}"}`, "day is not substituted"},
 		"parameter in a pattern":     {day, "in.csv", nulls, "", query("E'%${day}%'"), `{"v":"%${day}%"}`, "day is not substituted"},
@@ -73,7 +65,7 @@ func TestLanguageVersionSelectsDefaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			write(t, dir, c.file, c.data)
-			got := run(t, dir, c.section+"\nFeature: F\n\n@source(\"file://"+c.file+"\", name=src"+c.keys+")\n\n"+c.step+"\n\n@sink(\"file://out.jsonl\")\n\n@dlq(\"file://bad.jsonl\")\n")
+			got := run(t, dir, c.section+sourceAndStep(c.file, c.keys, c.step))
 			if rows := strings.Join(got.rows, " "); got.err != nil || rows != c.rows {
 				t.Errorf("got %s, %v; want %s", rows, got.err, c.rows)
 			}
@@ -98,6 +90,7 @@ func TestNameAndLanguageAnnotations(t *testing.T) {
 		scenario(`@name("hr/load")`, "A"):                                         `as in "hr.load"`,
 		scenario(`@name("")`, "A"):                                                "invalid pipeline name",
 		scenario("@name(a) @name(b)", "A"):                                        "more than one @name",
+		scenario(`@language("0.4")`, "A"):                                         `read "Upgrade steps" in CHANGELOG.md`,
 		scenario("@language(9.0)", "A"):                                           `unknown language version "9.0"`,
 		scenario("@language([0.5])", "A"):                                         "unknown language version",
 	} {

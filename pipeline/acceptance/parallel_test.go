@@ -10,12 +10,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/tools/testenv"
 )
+
+// withCopies adds an unconnected part to a pipeline. Tasks cannot divide it then, so @parallel makes copies of slices.
+func withCopies(t *testing.T, dir, dsl string) string {
+	t.Helper()
+	write(t, dir, "idle.csv", "n\n1\n")
+	return dsl + "\n" + `@source("file://idle.csv", on_error=fail)` + "\n\n" + `@discard("unconnected", name=idle_rows)` + "\n"
+}
 
 // The result has the same rows in the same order, however many slices read the source.
 func TestParallelSource(t *testing.T) {
@@ -76,7 +84,7 @@ func TestParallelSource(t *testing.T) {
 			var want outcome
 			var sums string
 			for _, copies := range []int{1, 2, 3, 64} {
-				got := run(t, dir, fmt.Sprintf(dsl, file, copies))
+				got := run(t, dir, withCopies(t, dir, fmt.Sprintf(dsl, file, copies)))
 				if got.err != nil || len(got.rows) < 3_000 {
 					t.Fatalf("%d slices: got %d rows, %v; want at least 3000 rows", copies, len(got.rows), got.err)
 				}
@@ -103,17 +111,18 @@ func TestParallelSourceOfSlices(t *testing.T) {
 		fmt.Fprintf(&text, `{"n":%d}`+"\n", i)
 	}
 	write(t, dir, "rows.jsonl", text.String())
-	write(t, dir, "p.dsl", `@source("file://rows.jsonl", on_error=fail) @parallel(3)
+	write(t, dir, "p.dsl", withCopies(t, dir, `@source("file://rows.jsonl", on_error=fail) @parallel(3)
 
 @sink("file://out.jsonl", name="out")
-`)
+`))
 	r, err := compile.Compile(t.Context(), filepath.Join(dir, "p.dsl"))
 	if err != nil || r.Diags.HasErrors() {
 		t.Fatalf("%v\n%s", err, r.Diags.Render())
 	}
 	p := r.Plans[0]
 	var out bytes.Buffer
-	for _, s := range p.Slices {
+	copies := slices.DeleteFunc(slices.Clone(p.Slices), func(s plan.Slice) bool { return s.Copies == 0 })
+	for _, s := range copies {
 		f, err := os.Open(filepath.Join(dir, "rows.jsonl"))
 		if err != nil {
 			t.Fatal(err)
@@ -141,7 +150,7 @@ func TestParallelSourceOfSlices(t *testing.T) {
 			t.Errorf("%s read nothing", s.Name)
 		}
 	}
-	if len(p.Slices) != 3 || out.String() != text.String() {
-		t.Errorf("got %d slices and %d bytes, want 3 slices and the %d input bytes", len(p.Slices), out.Len(), text.Len())
+	if len(copies) != 3 || out.String() != text.String() {
+		t.Errorf("got %d slices and %d bytes, want 3 slices and the %d input bytes", len(copies), out.Len(), text.Len())
 	}
 }

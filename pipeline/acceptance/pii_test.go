@@ -109,9 +109,6 @@ func TestColumnOfUnknownOriginIsHiddenFromViewers(t *testing.T) {
 			t.Errorf("%+v: unexpected diagnostics %q", c, diags)
 		}
 		p := r.Plans[0]
-		if p.Version != 3 {
-			t.Errorf("%+v: plan version = %d, want 3 because of the tag pii:\"none\"", c, p.Version)
-		}
 		if p.WritesPII(p.Find("out")) {
 			t.Errorf("%+v: WritesPII = true, want false", c)
 		}
@@ -172,9 +169,7 @@ func TestSinksMaskOnlyWhereAsked(t *testing.T) {
 	}
 }
 
-// A plan from an earlier release cannot have the tag pii:"none", so all its columns of unknown origin are masked for
-// viewers.
-func TestOlderPlanHidesColumnsOfUnknownOrigin(t *testing.T) {
+func TestAllUntaggedColumnsOfUnknownOriginAreHidden(t *testing.T) {
 	dir := moduleWith(t, map[string]string{"contracts/c.go": personContracts, "steps.go": strings.Replace(personSteps, `pii:"none"`, "", 1)})
 	p := planOf(t, dir, `@source("file://people.csv", on_error=fail) @contract("contracts.Person")
 
@@ -183,8 +178,8 @@ func TestOlderPlanHidesColumnsOfUnknownOrigin(t *testing.T) {
 @sink("file://out.csv")
 `)
 	fields := p.FieldsForViewers(p.Find("out"), nil)
-	if p.Version > 2 || fields[0].PII != "" || fields[1].PII == "" || fields[2].PII == "" {
-		t.Errorf("plan version = %d, fields for viewers = %+v; want version 2 or lower and all fields except the first masked", p.Version, fields)
+	if fields[0].PII != "" || fields[1].PII == "" || fields[2].PII == "" {
+		t.Errorf("fields for viewers = %+v; want all except the first masked", fields)
 	}
 }
 

@@ -140,7 +140,7 @@ func TestQualityMetrics(t *testing.T) {
 		memory   int64
 	}{"one slice": {}, "three slices": {parallel: "@parallel(3)"}, "on disk": {memory: 256 << 10}} {
 		t.Run(name, func(t *testing.T) {
-			p := planOf(t, dir, strings.Replace(dsl, "PARALLEL", c.parallel, 1))
+			p := planOf(t, dir, withCopies(t, dir, strings.Replace(dsl, "PARALLEL", c.parallel, 1)))
 			res, err := runPlan(t, dir, p, local.Options{Memory: c.memory, TempDir: t.TempDir()})
 			if err != nil {
 				t.Fatal(err)
@@ -150,9 +150,6 @@ func TestQualityMetrics(t *testing.T) {
 			}
 			if first, rest := len(lines(t, dir, "first.jsonl")), len(lines(t, dir, "rest.jsonl")); first != 13 || rest != rows-13 {
 				t.Errorf("the sinks have %d and %d rows, want 13 and %d; quality rules must not remove rows", first, rest, rows-13)
-			}
-			if c.parallel == "" && p.Version != 2 {
-				t.Errorf("plan version = %d, want 2; release 0.1 would run a version 1 plan without its rules", p.Version)
 			}
 		})
 	}

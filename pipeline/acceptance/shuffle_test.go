@@ -62,7 +62,7 @@ type shuffleResult struct {
 
 func runShuffled(t *testing.T, dir, dsl string, memory int64) shuffleResult {
 	t.Helper()
-	r, err := compile.Source(t.Context(), dir, filepath.Join(dir, "p.dsl"), []byte(dsl))
+	r, err := compile.Source(t.Context(), dir, filepath.Join(dir, "p.dsl"), []byte(withCopies(t, dir, dsl)))
 	if err != nil || r.Diags.HasErrors() {
 		t.Fatalf("%v\n%s", err, r.Diags.Render())
 	}
@@ -212,8 +212,8 @@ func TestUnmatchedRowsAreNotShuffled(t *testing.T) {
 func TestOnlyColumnsInUseAreShuffled(t *testing.T) {
 	p := runShuffled(t, shuffleInputs(t), shufflePipeline("sales.jsonl", 2, 3, `@step("aggregate", key=[shop], total="sum(n)") PARALLEL`), 0).plan
 	edges := slices.DeleteFunc(slices.Clone(p.Edges), func(e plan.Edge) bool { return !e.Remote })
-	if len(edges) != 1 || p.Version != 4 {
-		t.Fatalf("got plan version %d with %d edges between slices, want version 4 with one edge for all copies", p.Version, len(edges))
+	if len(edges) != 1 {
+		t.Fatalf("got %d edges between slices, want one for all copies", len(edges))
 	}
 	for _, e := range edges {
 		if f := p.Schemas[e.Schema].Fields; len(f) != 2 || f[0].Name != "n" || f[1].Name != "shop" || !e.Partial {
@@ -239,7 +239,7 @@ func TestInvalidParallelStepsAreRejected(t *testing.T) {
 		join + `@step("window", key=[city], before="lag(n)")`:             "lag() depends on row order",
 		join + `@step("aggregate", key=[city], all="list(n)") PARALLEL`:   "list() depends on row order",
 	} {
-		if got := run(t, dir, shufflePipeline("sales.jsonl", 1, 3, steps)); got.err == nil || !strings.Contains(got.err.Error(), want) {
+		if got := run(t, dir, withCopies(t, dir, shufflePipeline("sales.jsonl", 1, 3, steps))); got.err == nil || !strings.Contains(got.err.Error(), want) {
 			t.Errorf("%s: %v; want %q", steps, got.err, want)
 		}
 	}

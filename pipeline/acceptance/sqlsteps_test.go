@@ -160,10 +160,10 @@ func TestQualityRulesInSQL(t *testing.T) {
 	}
 	for keys, want := range map[string]string{
 		`mustBe=0`:                         "either holds= or query=",
-		`holds="prise > 0"`:                "p.dsl:12:80:",
+		`holds="prise > 0"`:                "p.dsl:11:80:",
 		`holds="sum(price) > 0"`:           "a rule",
 		`holds="cust IN (FROM blocked)"`:   "cannot read a table",
-		`query="SELECT prise FROM orders"`: "p.dsl:12:87:",
+		`query="SELECT prise FROM orders"`: "p.dsl:11:87:",
 		`query="SELECT price FROM orders"`: "more than one row",
 	} {
 		dir, dsl := withRule(keys)

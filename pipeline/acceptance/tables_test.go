@@ -122,7 +122,7 @@ func TestSeveralMembersOfAnArchive(t *testing.T) {
 	checkAll(t, []fileCase{
 		{"files that differ", "in.zip", months, `, member="*.csv"`, nil, `{"b":4,"a":3,"c":null} {"b":2,"a":1,"c":"x"}`, "2.csv: "},
 		{"a folder", "in.zip", months, `, member="export/*"`, nil, `{"a":1,"b":2,"c":"x"}`, ""},
-		{"documents", "in.zip", archiveOf(t, "a.xml", "<r><p><t>a</t></p><p><t>b</t></p></r>", "b.xml", "<r><p><t>c</t><t>d</t></p></r>"), `, member="?.xml"`, nil, `{"t":["a"]} {"t":["b"]} {"t":["c","d"]}`, "as_written="},
+		{"documents", "in.zip", archiveOf(t, "a.xml", "<r><p><t>a</t></p><p><t>b</t></p></r>", "b.xml", "<r><p><t>c</t><t>d</t></p></r>"), `, member="?.xml"`, nil, `{"t":["a"]} {"t":["b"]} {"t":["c","d"]}`, ""},
 		{"no match", "in.zip", months, `, member="*.tsv"`, nil, "", `file "*.tsv" not found`},
 		{"OpenDocument", "in.ods", archiveOf(t, "mimetype", "x", "content.xml", "x"), "", nil, "", "OpenDocument"},
 	})

@@ -92,7 +92,7 @@ func TestCellsOfASheet(t *testing.T) {
 		{"not calculated", "in.xlsx", plain("a|b\n2|=A2*2=0"), "", nil, `{"a":2,"b":0}`, "never calculated: cell B2"},
 		{"calculated", "in.xlsx", plain("a|b\n2|=A2*2=4"), "", nil, `{"a":2,"b":4}`, ""},
 		{"errors", "in.xlsx", plain("a|b\n1|#DIV/0!\n2|#SPILL!\n3|4"), "", steps(`"aggregate", key=[], b="sum(b)"`), `{"b":4}`, "#DIV/0! in B2"},
-		{"durations", "in.xlsx", hours, "", steps(`"aggregate", key=[], most="max(worked)", least="min(worked)", all="sum(worked)"`), `{"most":"108:00:00","least":"-36:00:00","all":"81:00:00"}`, "worked=string"},
+		{"durations", "in.xlsx", hours, "", steps(`"aggregate", key=[], most="max(worked)", least="min(worked)", all="sum(worked)"`), `{"most":"108:00:00","least":"-36:00:00","all":"81:00:00"}`, ""},
 		{"durations that are printed", "in.xlsx", hours, "", steps(`"derive", worked="string(worked)"`, `"limit", n=1`), `{"id":1,"worked":"09:00:00"}`, ""},
 		{"a range within merged cells", "in.xlsx", regions, `, range="A3:", header=false, merged=fill`, nil, `{"c1":"North","c2":2024,"c3":2}`, ""},
 		{"a range beside them", "in.xlsx", workbook(t, "x|y\nwide", merged("A2:B2"), ""), `, range="B1:", merged=fill`, nil, `{"y":"wide"}`, ""},

@@ -33,17 +33,16 @@ func TestSliceGPURequirements(t *testing.T) {
 @dlq("file://r.jsonl")`
 	for _, c := range []struct {
 		name, section, f, g, want string
-		version                   int
 	}{
-		{"none", "", "@requires(gpu=0)", "", "f:0", 1},
-		{"neighbours share them", "", "@requires(gpu=1)", "@requires(gpu=1)", "a:0 f:1", 3},
-		{"types differ", "", `@requires(gpu="h100:2")`, "@requires(gpu=2)", "a:0 f:h1002 g:2", 3},
-		{"a block overrides its section's GPUs", `@requires(gpu="h100")`, "", "@requires(gpu=0)", "f:h1001 g:0", 3},
+		{"none", "", "@requires(gpu=0)", "", "f:0"},
+		{"neighbours share them", "", "@requires(gpu=1)", "@requires(gpu=1)", "a:0 f:1"},
+		{"types differ", "", `@requires(gpu="h100:2")`, "@requires(gpu=2)", "a:0 f:h1002 g:2"},
+		{"a block overrides its section's GPUs", `@requires(gpu="h100")`, "", "@requires(gpu=0)", "f:h1001 g:0"},
 		{"a port in a slice of its own has none", "", `@requires(gpu=1) @affinity(spread="node") @contract("contracts.Row")
 
 @step("filter", name="h", from="f.rejected", where="true")
 
-@discard("a test")`, `@requires(gpu=0)`, "a:0 f:1 f-rejected:0 h:0 g:0", 3},
+@discard("a test")`, `@requires(gpu=0)`, "a:0 f:1 f-rejected:0 h:0 g:0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			text := c.section + "\nScenario: s\n\n" + sourceHeader + fmt.Sprintf(steps, c.f, c.g)
@@ -52,8 +51,8 @@ func TestSliceGPURequirements(t *testing.T) {
 			for _, s := range p.Slices {
 				got = append(got, fmt.Sprint(s.Name, ":", s.Requires.GPUType, s.Requires.GPUs))
 			}
-			if strings.Join(got, " ") != c.want || p.Version != c.version {
-				t.Errorf("got version %d with slices %q, want version %d with %q", p.Version, got, c.version, c.want)
+			if strings.Join(got, " ") != c.want {
+				t.Errorf("got slices %q, want %q", got, c.want)
 			}
 		})
 	}

@@ -15,8 +15,8 @@ func TestParquetSource(t *testing.T) {
 	dir := writePipelineDir(t, map[string]string{"a.csv": string(file)})
 	const rest = "\n\n@sink(\"file://o.parquet\")\n\n@dlq(\"file://r.jsonl\")\n"
 	p := mustPlan(t, dir, `@source("file://a.csv")`+rest)
-	if b := p.Find("a"); b.Format != "parquet" || p.Version != 4 || len(p.Schemas[b.Out].Fields) != 5 {
-		t.Errorf("got format %s with %d columns and plan version %d, want parquet with 5 columns and version 4", b.Format, len(p.Schemas[b.Out].Fields), p.Version)
+	if b := p.Find("a"); b.Format != "parquet" || len(p.Schemas[b.Out].Fields) != 5 {
+		t.Errorf("got format %s with %d columns, want parquet with 5 columns", b.Format, len(p.Schemas[b.Out].Fields))
 	}
 	for _, key := range []string{`delimiter=";"`, "header=false", `encoding="cp850"`, "compression=gzip", `decimal=","`} {
 		r, err := Source(t.Context(), dir, "x.dsl", []byte(`@source("file://a.csv", `+key+")"+rest))

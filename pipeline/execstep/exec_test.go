@@ -163,8 +163,8 @@ func TestBundleCarriesFiles(t *testing.T) {
 	if want := []string{"helper.py", "model/.libs/x", "model/a/.zattrs", "model/a/weights", "model/link", "step.py"}; !slices.Equal(b.Files, want) {
 		t.Errorf("got the files %q, want %q", b.Files, want)
 	}
-	if x := b.Plan.Find("f").Step.External; x.System != "ml" || x.Processes != 1 || b.Plan.Version != 4 {
-		t.Errorf("got %+v in version %d", x, b.Plan.Version)
+	if x := b.Plan.Find("f").Step.External; x.System != "ml" || x.Processes != 1 {
+		t.Errorf("got %+v", x)
 	}
 	if got := fmt.Sprint(b.Plan.Columns); !strings.Contains(got, "{f x [{in n}]") {
 		t.Errorf("got the lineage %s", got)

@@ -37,8 +37,8 @@ func TestDigestOfPackagesDependsOnTheirContent(t *testing.T) {
 		return r.Plans[0], r.Plans[0].Find("f").Packages().Digest
 	}
 	first, firstDigest := compiled()
-	if first.Version != 5 || len(first.StepFiles()) != 2 {
-		t.Errorf("the plan has version %d and the files %v, want 5 and only the two scripts", first.Version, first.StepFiles())
+	if len(first.StepFiles()) != 2 {
+		t.Errorf("the plan has the files %v, want only the two scripts", first.StepFiles())
 	}
 	for _, c := range []struct {
 		name    string

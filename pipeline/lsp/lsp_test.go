@@ -138,7 +138,6 @@ func TestDiagnostics(t *testing.T) {
 func TestRequests(t *testing.T) {
 	for name, tt := range map[string]struct{ method, file, marked, want string }{
 		"annotation":         {"completion", "p.dsl", "@sou|", `"label":"source"`},
-		"language version":   {"completion", "p.dsl", "@language(\"0.|\")\nFeature: F\n", `"label":"0.5"`},
 		"step":               {"completion", "p.dsl", withStep(`@step("fil|`), `"label":"filter"`},
 		"key":                {"completion", "p.dsl", withStep(`@step("filter", wh|)`), `"newText":"where="`},
 		"stream":             {"completion", "p.dsl", withStep(`@step("filter", from=|)`), `"label":"orders"`},

@@ -63,7 +63,7 @@ func (f files) mustCompile(t *testing.T, target string) *Project {
 
 // pipeline returns a scenario whose first block is on line 4.
 func pipeline(section string, blocks ...string) string {
-	return `` + section + "\nScenario: Test\n\n" + strings.Join(blocks, "\n\n") + "\n\n@dlq(\"file://bad.jsonl\")\n\n"
+	return section + "\nScenario: Test\n\n" + strings.Join(blocks, "\n\n") + "\n\n@dlq(\"file://bad.jsonl\")\n\n"
 }
 
 // query returns a scenario with the query on line 6 and the sink on line 9.
@@ -111,7 +111,7 @@ func TestErrors(t *testing.T) {
 		},
 		"only their own errors downstream": {
 			files{"a.dsl": query("", "SELECT nope", "a"), "b.dsl": query("", "SELECT n FROM a", "b"), "c.dsl": pipeline("@onwer(x)", `@source("table://b")`, sink("c"))},
-			[]string{"a.dsl:6:8 unknown column", "c.dsl:1:18 unknown annotation"},
+			[]string{"a.dsl:6:8 unknown column", "c.dsl:1:1 unknown annotation"},
 		},
 		"a contract that the writer does not meet": {
 			files{"a.dsl": one, "id.yaml": idContract, "b.dsl": pipeline("", `@source("table://a") @contract("id.yaml")`, sink("b"))},
@@ -119,7 +119,7 @@ func TestErrors(t *testing.T) {
 		},
 		"a parameter and a herd against the target": {
 			files{"runink.yaml": "name: shop\ntargets: {dev: {herd: dev, vars: {n: 1}}}", "a.dsl": query("@param(n) @herd(prod)", "SELECT 1 AS n", "a")},
-			[]string{"a.dsl:1:18 n is both a parameter and a variable", "a.dsl:1:34 the pipeline names herd prod"},
+			[]string{"a.dsl:1:1 n is both a parameter and a variable", "a.dsl:1:17 the pipeline names herd prod"},
 		},
 		"one error in a shared file": {
 			files{
@@ -131,8 +131,8 @@ func TestErrors(t *testing.T) {
 		"directories": {
 			files{"lib/x": "", "x/y/z": "", "x/a.dsl": query(`@use("nope") @use("lib", as=y) @use("/etc") @use("lib", as=l) @use("x", as=l) @use("a.org/b")`, "SELECT 1 AS n", "a")},
 			[]string{
-				"x/a.dsl:1:23 directory nope not found", "x/a.dsl:1:46 the name y would hide", "x/a.dsl:1:54 the path of a directory must be relative",
-				"x/a.dsl:1:93 l already names", "x/a.dsl:1:101 cannot find a.org/b: there is no go.mod",
+				"x/a.dsl:1:6 directory nope not found", "x/a.dsl:1:29 the name y would hide", "x/a.dsl:1:37 the path of a directory must be relative",
+				"x/a.dsl:1:76 l already names", "x/a.dsl:1:84 cannot find a.org/b: there is no go.mod",
 			},
 		},
 		"tables=": {

@@ -67,7 +67,4 @@ func TestPortsKeepPersonalDataFromViewers(t *testing.T) {
 			t.Errorf("the lineage of %s does not include people.email", port)
 		}
 	}
-	if p.Version != 3 {
-		t.Errorf("the plan has version %d, want 3", p.Version)
-	}
 }

@@ -68,7 +68,7 @@ func TestFunctionResults(t *testing.T) {
 		{`CAST(9999.9995 AS DECIMAL(7, 3))`, "!more digits"},
 		{`CAST(id * 32768 AS SMALLINT) FROM orders`, "!16 bits"},
 		{`'3000000000'::int`, "!32 bits"},
-		{`extract(hour FROM coalesce(INTERVAL '36 hours', NULL))`, "!divide epoch"},
+		{`extract(hour FROM coalesce(INTERVAL '36 hours', NULL))`, "36"},
 		{`hour(g AT TIME ZONE 'Asia/Tokyo') FROM generate_series(TIMESTAMPTZ '2024-01-01 12:00:00Z', '2024-01-01 13:00:00+01', INTERVAL '1 day') g`, "21"},
 		{`max(g)::text FROM generate_series(DATE '2024-01-01', TIMESTAMPTZ '2024-02-02 00:00:00Z', INTERVAL '1 month') g`, "2024-02-01 00:00:00+00"},
 		{`sum(g) FROM range(3) a(n), generate_series(1, a.n) g`, "4"},

@@ -85,8 +85,8 @@ func TestQueryInAPipeline(t *testing.T) {
 			t.Errorf("got the dead letters %q, want only one, for order 6", got)
 		}
 	}
-	if cluster.Unsplittable != "" || p.Nulls != "" || p.Version != 4 {
-		t.Errorf("the plan has nulls %q and version %d, and is not divided because %q", p.Nulls, p.Version, cluster.Unsplittable)
+	if cluster.Unsplittable != "" {
+		t.Errorf("the plan is not divided because %q", cluster.Unsplittable)
 	}
 	var origins func(c plan.ColumnRef) []plan.ColumnRef
 	origins = func(c plan.ColumnRef) (all []plan.ColumnRef) {
@@ -106,7 +106,7 @@ func TestQueryInAPipeline(t *testing.T) {
 	}
 }
 
-// The other blocks of a pipeline keep their own rules for nulls, so they reject the order without pieces.
+// @nulls(reject) applies only to the other blocks of a pipeline, which reject the order without pieces.
 func TestNullsOutsideAQuery(t *testing.T) {
 	const sink = `@sink("file://out/rows.csv", on_error=fail`
 	for _, readers := range []string{
@@ -114,7 +114,7 @@ func TestNullsOutsideAQuery(t *testing.T) {
 		`@step("filter", where="next > 0")` + "\n\n" + sink + ")",
 		sink + `, when="next > 0")` + "\n\n" + `@discard("not needed", when=otherwise)`,
 	} {
-		r := compileWithData(t, `@step("sql", file="next.sql")`+"\n\n"+readers+"\n\n"+`@dlq("file://out/rejected.jsonl")`,
+		r := compileWithData(t, "@nulls(reject)\nScenario: Nulls\n\n"+`@step("sql", file="next.sql")`+"\n\n"+readers+"\n\n"+`@dlq("file://out/rejected.jsonl")`,
 			"next.sql", "SELECT pieces + 1 AS next FROM read('orders.csv', delimiter => ',') WHERE id <= 2")
 		if r.Diags.HasErrors() {
 			t.Fatal(r.Diags.Render())

@@ -99,8 +99,8 @@ func compileRecursion(t *testing.T, dsl, query string, files ...string) *compile
 	if r.Diags.HasErrors() {
 		t.Fatal(r.Diags.Render())
 	}
-	if err := r.Plans[0].Validate(); err != nil || r.Plans[0].Version != 5 {
-		t.Fatalf("got plan version %d and %v", r.Plans[0].Version, err)
+	if err := r.Plans[0].Validate(); err != nil {
+		t.Fatal(err)
 	}
 	return r
 }

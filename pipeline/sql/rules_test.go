@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/sql"
@@ -52,7 +53,11 @@ func printedSteps(t *testing.T, query string, disabled ...rules.Rule) string {
 	var out strings.Builder
 	for _, step := range steps {
 		fmt.Fprint(&out, step.Name, " ", step.Kind)
+		labels := step.Labels
 		for _, arg := range step.Args {
+			if strings.Contains(arg.Value, expr.TypedTree) && len(labels) > 0 { // A tree is hard to read.
+				arg.Value, labels = labels[0], labels[1:]
+			}
 			fmt.Fprintf(&out, " %s=%s%s", arg.Key, arg.Value, strings.Join(arg.List, ","))
 		}
 		out.WriteByte('\n')

@@ -35,7 +35,10 @@ func TestSameRowsInSlicesAndTasks(t *testing.T) {
 	const query = `WITH n AS (SELECT shop, count(*) AS n FROM orders GROUP BY shop)
 		SELECT s.id, size, n FROM n JOIN shops s ON s.id = shop JOIN (VALUES (1, 'small'), (2, 'large')) v(id, size) ON v.id = s.id
 		WHERE n <= (SELECT max(n) FROM n) ORDER BY s.id DESC`
-	plain, parallel := compileWithData(t, sources+queryStep("", query)+rowsSink), compileWithData(t, sources+queryStep("@parallel(2)", query)+rowsSink)
+	// Tasks cannot divide a pipeline with an unconnected part, so @parallel makes copies.
+	const unconnected = "\n\n" + `@source("file://shops.csv", name=idle, on_error=fail)` + "\n\n" + `@discard("unconnected")`
+	plain := compileWithData(t, sources+queryStep("", query)+rowsSink)
+	parallel := compileWithData(t, sources+queryStep("@parallel(2)", query)+rowsSink+unconnected)
 	runPipeline(t, plain)
 	want := outputOf(t, plain, "rows.csv")
 	if !strings.HasPrefix(want, "id,size,n\n2,large,") || strings.Count(want, "\n") != 3 {

@@ -111,7 +111,7 @@ func TestEqualsTheBoundedRun(t *testing.T) {
 			dsl := func(follow bool, copies int) string {
 				text := ""
 				for _, source := range []string{"bids", "asks"}[:len(files)] {
-					text += fmt.Sprintf("@source(\"file://%s/\", follow=%t)\n\n", source, follow)
+					text += fmt.Sprintf("@source(\"file://%s/\", follow=%t, on_error=dlq)\n\n", source, follow)
 				}
 				text += strings.ReplaceAll(steps, "COPIES", parallel(copies))
 				return withFastCheckpoints(text + "\n\n@sink(\"file://out.jsonl\")\n\n@dlq(\"file://rejected.jsonl\")\n")

@@ -21,9 +21,9 @@ func TestFirstNullAfterSample(t *testing.T) {
 		"count_distinct": {steps: total("count_distinct(key)"), want: 1},
 		"count":          {steps: total("count(key)"), want: 2},
 		"renamed":        {steps: `@step("rename", user="key")` + "\n\n" + total("count_distinct(user)"), want: 1},
-		"SQL nulls":      {section: "@nulls(sql)\n", steps: `@step("filter", where="key != 'b'")` + "\n\n" + total("count()"), want: 2},
+		"SQL nulls":      {steps: `@step("filter", where="key != 'b'")` + "\n\n" + total("count()"), want: 2},
 		// A null would make the filter reject the row, so the column gets an empty string instead.
-		"also compared": {steps: `@step("filter", where="key != 'b'")` + "\n\n" + total("count(key)"), want: 3},
+		"also compared": {section: "@nulls(reject)\n", steps: `@step("filter", where="key != 'b'")` + "\n\n" + total("count(key)"), want: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -149,8 +149,8 @@ func TestWeeksDoNotReuseTheStateOfSevenDays(t *testing.T) {
 		return s.plan(csvPipeline(`@step("aggregate", key=[], n="count()") @window(time=at, tumbling=`+length+")", "e"))
 	}
 	days, weeks := planOf("7d"), planOf("1w")
-	if shape := days.StateOf(days.Find("aggregate")).Shape; shape == weeks.StateOf(weeks.Find("aggregate")).Shape || days.Version != 3 || weeks.Version != 4 {
-		t.Errorf("got plan versions %d and %d, and the shape %q; want 3 and 4, and different shapes", days.Version, weeks.Version, shape)
+	if shape := days.StateOf(days.Find("aggregate")).Shape; shape == weeks.StateOf(weeks.Find("aggregate")).Shape {
+		t.Errorf("both windows have the shape %q", shape)
 	}
 }
 

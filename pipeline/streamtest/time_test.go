@@ -288,9 +288,6 @@ func TestJumpLimitsOneRow(t *testing.T) {
 			t.Parallel()
 			s, b := newPipelineDir(t), newBroker()
 			p := b.plan(s, countingDSL(", jump=20s"+c.windowArgs), "in")
-			if p.Version != 4 {
-				t.Errorf("plan version = %d, want 4", p.Version)
-			}
 			for i, second := range c.seconds { // An outlier is remembered across runs.
 				b.send("in/0", events("a", second))
 				r := s.start(p, b.options())

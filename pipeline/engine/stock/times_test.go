@@ -81,11 +81,16 @@ func TestCopiesPreserveTimeTypes(t *testing.T) {
 		}
 		from = to
 	}
-	// Avro has no durations, no nanosecond time of day and no time zone names.
-	runSteps(t, dir, from, "", "e.avro")
+	// Avro has no durations, no nanosecond time of day and no infinities.
+	finite, _, _ := strings.Cut(pyarrowTimes, "berlin")
+	var names []string
+	for line := range strings.Lines(finite) {
+		names = append(names, strings.Fields(line)[0])
+	}
+	runSteps(t, dir, from, `@step("select", fields=[`+strings.Join(names, ", ")+"])", "e.avro")
 	want := strings.NewReplacer(
 		"duration (s)", "string ()", "duration (ms)", "string ()", "duration (us)", "string ()", "duration (ns)", "string ()",
-		"duration (ns clock)", "string ()", " Europe/Berlin", "").Replace(pyarrowTimes)
+		"duration (ns clock)", "string ()").Replace(finite)
 	if got := describeFile(t, dir, "e.avro"); got != want {
 		t.Errorf("e.avro contains\n%s\nwant\n%s", got, want)
 	}

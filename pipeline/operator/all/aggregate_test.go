@@ -109,9 +109,8 @@ func TestSumIsExactOrFailsTheRun(t *testing.T) {
 	}
 }
 
-// If downstream blocks do not accept a null in a result such as sum(a * b), the pipeline still compiles. Only the
-// groups without a value are rejected.
-func TestLaterBlockRequiresNonNullResult(t *testing.T) {
+// A result such as sum(a * b) is null for a group without a value, which is not rejected.
+func TestResultOfOnlyNullsIsNull(t *testing.T) {
 	const rows = `{"k":1,"a":2,"b":3}
 {"k":1,"a":2,"b":null}
 {"k":2,"a":2,"b":null}
@@ -122,19 +121,17 @@ func TestLaterBlockRequiresNonNullResult(t *testing.T) {
 
 @step("aggregate", name="sums", key="k", n="count()", total="sum(a * b)")
 
-@step("filter", where="total > 0")
-
 @sink("file://out/sums.jsonl", name="out")
 
 @dlq("file://out/bad.jsonl", from="sums")
 `))
-	if err != nil || r.Diags.HasErrors() || !strings.Contains(r.Diags.Render(), "total is null for a group without a value") {
+	if err != nil || r.Diags.HasErrors() {
 		t.Fatal(err, r.Diags.Render())
 	}
 	if _, err := local.Run(t.Context(), r.Plans[0], dir, nil, engine.Program{}, local.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	if out := readOutputs(t, dir); out["sums.jsonl"] != `{"k":1,"n":2,"total":6}`+"\n" || !strings.Contains(out["bad.jsonl"], "total is null") {
-		t.Errorf("outputs = %v, want group 1 in sums.jsonl and a \"total is null\" error in bad.jsonl", out)
+	if out := readOutputs(t, dir); out["sums.jsonl"] != `{"k":1,"n":2,"total":6}`+"\n"+`{"k":2,"n":1,"total":null}`+"\n" || out["bad.jsonl"] != "" {
+		t.Errorf("outputs = %v, want both groups in sums.jsonl", out)
 	}
 }

@@ -18,9 +18,10 @@ var (
 )
 
 // parallelize adds @parallel(3) to every source, join, aggregate and sort in a pipeline. joinOptions is appended to
-// the annotation's arguments for joins.
+// the annotation's arguments for joins. An unconnected part keeps tasks from dividing the pipeline, so that it gets copies.
 func parallelize(dsl, joinOptions string) string {
-	return joinStep.ReplaceAllString(sourceAggregateOrSort.ReplaceAllString(dsl, "@parallel(3) $0"), "@parallel(3"+joinOptions+") $0")
+	const unconnected = "\n" + `@source("file://data/region.parquet", name=idle, on_error=fail)` + "\n\n" + `@discard("unconnected")` + "\n"
+	return joinStep.ReplaceAllString(sourceAggregateOrSort.ReplaceAllString(dsl, "@parallel(3) $0"), "@parallel(3"+joinOptions+") $0") + unconnected
 }
 
 // Shuffle measures the overhead of running every source, join, aggregate and sort of a query in three slices.

@@ -41,8 +41,10 @@ func (u *warehouseUser) runToEnd(pipeline string, flags ...string) (id string, r
 	return id, run
 }
 
-// withCopies is a flag with which @parallel makes copies of a slice.
-const withCopies = "--plan-version=4"
+// copiesOf returns blocks that keep tasks from dividing a pipeline, so that @parallel makes copies of its slices.
+func copiesOf(stream string) string {
+	return "\n" + `@step("sample", from=` + stream + `, n=1)` + "\n\n" + `@discard("only for its effect on the plan")` + "\n"
+}
 
 // checkRuleFailsRun adds a quality rule to the pipeline's parallel source. The run must fail without a retry, and
 // report that the given number of rows violate the rule.
@@ -119,7 +121,7 @@ Scenario: Shares
 @sink("file://orders-copy.csv", on_error=fail)
 
 @source("file://shares/*.csv", name="parents", on_error=fail) @parallel(2)
-`), withCopies)
+`+copiesOf("parents")))
 	var got []string
 	for _, q := range run.Quality {
 		if q.Value != nil {

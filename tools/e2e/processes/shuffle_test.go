@@ -53,7 +53,7 @@ Scenario: Shops
 @sink("file://shops.jsonl", on_error=fail)
 
 @dlq("file://bad.jsonl")
-`), withCopies)
+`+copiesOf("cities")))
 	if run.State != "succeeded" || len(run.Regions) != 1 || len(run.Regions[0].Slices) != 1 {
 		t.Fatalf("want a successful run with one process, got:\n%s", u.describeRun(id))
 	}

@@ -98,19 +98,30 @@ func (l *eventLake) writeEvents() {
 
 // submit starts a run that copies the events to a key. rule is an annotation of the source.
 func (l *eventLake) submit(key, rule, taskSize string) (id string) {
-	file := l.writeCopy("0.5", key, rule)
+	file := l.writeCopy(key, rule)
 	l.mustRun("build", file, "--out", file+".bundle")
 	return strings.TrimSpace(l.mustRun("run", file+".bundle", "--herd", "sales", "--task-size", taskSize))
 }
 
-// submitIn04 is like submit, for language 0.4. The pipeline is compiled for the cluster.
-func (l *eventLake) submitIn04(key, rule, taskSize string) (id string) {
-	return strings.TrimSpace(l.mustRun("run", l.writeCopy("0.4", key, rule), "--herd", "sales", "--task-size", taskSize))
+// submitStored is like submit, with a bundle whose sink keeps a copy.
+func (l *eventLake) submitStored(key, rule, taskSize string) (id string) {
+	return strings.TrimSpace(l.mustRun("run", l.storedBundle(l.writeCopy(key, rule)), "--herd", "sales", "--task-size", taskSize))
 }
 
-func (l *eventLake) writeCopy(language, key, rule string) (file string) {
+// storedBundle builds a pipeline with the last release whose staged sinks could keep a copy.
+func (l *eventLake) storedBundle(file string) string {
+	program, err := Build(l.t.Context(), "98e721e7", false)
+	l.must(err)
+	cli := *l.c.CLI
+	cli.Bin = string(program)
+	_, err = cli.Run(l.t.Context(), "build", file, "--plan-version=5", "--out", file+".bundle")
+	l.must(err)
+	return file + ".bundle"
+}
+
+func (l *eventLake) writeCopy(key, rule string) (file string) {
 	access := `endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")`
-	return l.write("copy.dsl", `@language("`+language+"\")\n@affinity(label=\"worker=true\")\nFeature: Copy\n\n"+`@source("s3://lake/events/*.csv.gz", name="events", `+access+" "+rule+"\n\n"+
+	return l.write("copy.dsl", "@affinity(label=\"worker=true\")\nFeature: Copy\n\n"+`@source("s3://lake/events/*.csv.gz", name="events", `+access+" "+rule+"\n\n"+
 		`@sink("s3://lake/`+key+`", name="out", `+access+"\n")
 }
 
@@ -253,7 +264,7 @@ func TestTasksWriteToS3(t *testing.T) {
 	})
 }
 
-// Under language 0.4, tasks write the sink and store its copy. A small run, and one whose uploads are lost, is published
+// For a stored bundle that keeps a copy, tasks write the sink and store its copy. A small run, and one whose uploads are lost, is published
 // from that copy.
 //
 //test:covers pipeline/tasks pipeline/runtime pipeline/compile/placement controlplane/runs/lifecycle controlplane/services/cluster
@@ -274,27 +285,27 @@ func TestTasksWriteAndKeepACopy(t *testing.T) {
 		}
 		return run
 	}
-	if run := succeed(l.submitIn04("small/events.parquet", "", "32Mi"), "small", "/events.parquet"); run.Scaling != nil {
+	if run := succeed(l.submitStored("small/events.parquet", "", "32Mi"), "small", "/events.parquet"); run.Scaling != nil {
 		t.Errorf("a small run was resized:\n%s", l.describeRun(run.Id))
 	}
 
-	if run := succeed(l.submitIn04("parallel/events.parquet", "@parallel(2)", "32Mi"), "parallel", "/events.parquet"); stageNamed(run, "store out").GetDone() != 1 {
+	if run := succeed(l.submitStored("parallel/events.parquet", "@parallel(2)", "32Mi"), "parallel", "/events.parquet"); stageNamed(run, "store out").GetDone() != 1 {
 		t.Errorf("want tasks instead of copies:\n%s", l.describeRun(run.Id))
 	}
 
 	const inAnotherSlice = "\n\n" + `@step("filter", where="id >= 0", on_error=fail) @requires(cpu=0.2)`
-	run := succeed(l.submitIn04("by-day/day={day}/events.parquet", inAnotherSlice, small), "by-day", "")
+	run := succeed(l.submitStored("by-day/day={day}/events.parquet", inAnotherSlice, small), "by-day", "")
 	if stageNamed(run, "start the large files of out").GetDone() == 0 || stageNamed(run, "store out").GetDone() != 1 {
 		t.Errorf("want tasks that upload and store:\n%s", l.describeRun(run.Id))
 	}
 
-	id := l.submitIn04("refused/day={day}/events.parquet", `@quality("duplicateValues", column=day)`, small)
+	id := l.submitStored("refused/day={day}/events.parquet", `@quality("duplicateValues", column=day)`, small)
 	l.awaitEnd(ctx, id, "failed")
 	l.checkAbsent("refused")
 
 	var lose sync.Once
 	l.onCommit.Store(new(func() { lose.Do(func() { l.must(os.RemoveAll(l.store.File("s3://lake/.sgwtmp/multipart"))) }) }))
-	succeed(l.submitIn04("lost/day={day}/events.parquet", "", small), "lost", "")
+	succeed(l.submitStored("lost/day={day}/events.parquet", "", small), "lost", "")
 	lose.Do(func() { t.Error("no upload was committed") })
 
 	report, err := l.c.CLI.Cmd(ctx, "forget", "2026-03-07", "--column", "day", "--herd", "sales", "--dry-run").CombinedOutput()

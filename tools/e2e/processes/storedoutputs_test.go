@@ -29,7 +29,7 @@ var storedSinks = []struct{ name, uri, read string }{
 	{"many", "by/{city}.csv.gz", "read_csv('%s/**/*.csv.gz')"},
 }
 
-// submitPeople starts a run of language 0.4 that copies people to storedSinks and to S3. Their IDs begin at first.
+// submitPeople starts a stored bundle that copies people to storedSinks and to S3. Their IDs begin at first.
 func (l *eventLake) submitPeople(first int) (id string) {
 	text := []byte("id,email,city,card\n")
 	for i := range storedPeople {
@@ -44,7 +44,7 @@ func (l *eventLake) submitPeople(first int) (id string) {
 	dsl += "\n\n" + `@sink("s3://lake/people/{city}.parquet", name=published, endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")` + "\n"
 	dsl += "\n" + `@sink("s3://lake/people.csv", name=joined, endpoint="` + l.endpoint + `", on_error=fail) @secret("store", as="auth")` + "\n"
 	dsl += "\n" + `@sink("table://people", name=table, on_error=fail)` + "\n"
-	return strings.TrimSpace(l.mustRun("run", l.write("people.dsl", dsl), "--herd", "sales", "--task-size", "64Ki"))
+	return strings.TrimSpace(l.mustRun("run", l.storedBundle(l.write("people.dsl", dsl)), "--herd", "sales", "--task-size", "64Ki"))
 }
 
 // checkPeople compares a table expression with the people who meet a condition.
