@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/migrate"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/local"
@@ -72,7 +73,8 @@ func (s clusterCheckpoints) last(ctx context.Context, code *compile.Code) (uint6
 		return 0, nil, errs.E(errs.Invalid, "read the checkpoint's plan", "%w", err).WithHint("use the release of runink that the cluster runs")
 	}
 	p.Index()
-	return last.Checkpoint, p, nil
+	p, err = migrate.Plan(p)
+	return last.Checkpoint, p, err
 }
 
 func (s clusterCheckpoints) changes(ctx context.Context, p *plan.Plan, l checkpoint.Layout) (all []checkpoint.Change, err error) {

@@ -78,7 +78,7 @@ func ReadPlan(file, pipeline string) (*plan.Plan, error) {
 		return nil, invalid("%s: %w", file, err)
 	}
 	plans[i].Index()
-	return plans[i], nil
+	return Plan(plans[i])
 }
 
 // CheckAdoption refuses a plan unless it has exactly the state of the checkpoint. changes compares the two.

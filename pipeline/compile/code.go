@@ -74,7 +74,7 @@ const (
 	Unchanged
 )
 
-// Reuse compares the code with the plan of a stream. Unless it has Changed, Reuse updates p for the current directory, and
+// Reuse compares the code with the plan of a stream. Unless it has Changed, Reuse updates p for the current directory and servers, and
 // returns it as if it had been compiled. It can be called once.
 func (c *Code) Reuse(p *plan.Plan) (*Result, Match) {
 	s := c.s
@@ -89,6 +89,9 @@ func (c *Code) Reuse(p *plan.Plan) (*Result, Match) {
 	}
 	recorded, current := p.Stream.DeclarationsDigest, s.declarationsDigest()
 	if recorded != current && recorded != "" {
+		return nil, Changed
+	}
+	if s.relocate(p) != nil { // The compilation reports the connector's error at its place.
 		return nil, Changed
 	}
 	p.Stream.DeclarationsDigest = current
@@ -147,11 +150,10 @@ func (s *scenario) loadContract(v lang.Value) {
 func (s *scenario) loadExternalSteps(p *plan.Plan) map[*plan.External]string {
 	scripts := map[*plan.External]string{}
 	for _, stored := range p.Blocks {
-		i := slices.IndexFunc(s.ast.Blocks, func(b *lang.Block) bool { return b.Head.Pos == stored.Pos && b.Head.Positional(0) != nil })
-		if i < 0 || !stored.IsExternal() {
+		b := &graph.Block{AST: s.blockAt(stored.Pos)}
+		if b.AST == nil || !stored.IsExternal() {
 			continue
 		}
-		b := &graph.Block{AST: s.ast.Blocks[i]}
 		if packages := stored.Packages(); packages != nil {
 			b.PackagesArg = &lang.Arg{Value: lang.Value{Text: packages.Dir}}
 		}
