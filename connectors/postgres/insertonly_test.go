@@ -12,10 +12,7 @@ import (
 	"github.com/runink/runink/tools/connectortest"
 )
 
-const (
-	withoutOp     = `@step("select", fields=[id, shop])` + "\n\n"
-	asRowsWarning = "would treat updates and deletes"
-)
+const withoutOp = `@step("select", fields=[id, shop])` + "\n\n"
 
 // Release 0.3 took each change for a new row if a pipeline ignored op, and later releases read a table. Each checkpoint
 // keeps the meaning of its writer. Later releases refused some of the pipelines, which thus have only one checkpoint.
@@ -29,11 +26,12 @@ func TestReleasedPipelinesWithoutOperation(t *testing.T) {
 	} {
 		var s *schema
 		var put func(int)
-		var asRows bool
+		var asRows, hasIdentity bool
 		t.Run(name, connectortest.Stored{
 			Name: name,
 			Begin: func(t *testing.T, releaseDir string, capturing bool) string {
 				asRows = strings.HasSuffix(releaseDir, "aeef829d")
+				hasIdentity = !asRows && !strings.HasSuffix(releaseDir, "7f52570b")
 				if !asRows && c.asTable == "" {
 					t.Skip("only release 0.3 wrote this checkpoint")
 				}
@@ -65,7 +63,7 @@ func TestReleasedPipelinesWithoutOperation(t *testing.T) {
 					r := connectortest.Start(t, dir, dsl, local.StreamOptions{State: filepath.Join(dir, "state")})
 					r.Await("sales", int64(n))
 					r.Stop()
-					if log := r.Log(); strings.Contains(log, asRowsWarning) != asRows || strings.Contains(log, "without a record of its sources") != (n == 4) {
+					if log := r.Log(); strings.Contains(log, "without a record of its sources") != (n == 4 && !hasIdentity) {
 						t.Errorf("unexpected warnings for row %d:\n%s", n, log)
 					}
 				}

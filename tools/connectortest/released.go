@@ -46,6 +46,7 @@ func (s Stored) Test(t *testing.T) {
 			CopyDir(t, filepath.Join(releaseDir, "state"), filepath.Join(dir, "state"))
 			copyOutput(t, releaseDir, dir)
 			dsl := s.Begin(t, releaseDir, false)
+			moveIdentity(t, dir, dsl)
 			if !resumesWithNewPlan(t, dir, dsl) {
 				adoptPlan(t, releaseDir, dir, dsl)
 			}

@@ -2,6 +2,7 @@ package connectortest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
@@ -48,16 +49,40 @@ func resumesWithNewPlan(t *testing.T, dir, dsl string) bool {
 	return !r.Diags.HasErrors() && migrate.LostState(changesOf(t, dir, r.Plans[0])) == ""
 }
 
-var serverAddress = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+var serverPort = regexp.MustCompile(`(127\.0\.0\.1:|"port":")(\d+)`)
 
-// adoptPlan makes the runs in dir use the plan of a release, with the server that dsl names.
+// withCurrentPort replaces the port of the release's server with that of the test's, which dsl or the environment names.
+func withCurrentPort(text []byte, dsl string) []byte {
+	port := cmp.Or(os.Getenv("PGPORT"), os.Getenv("MYSQL_TCP_PORT"))
+	if m := serverPort.FindStringSubmatch(dsl + " " + os.Getenv("KAFKA_BOOTSTRAP_SERVERS") + " " + os.Getenv("AWS_ENDPOINT_URL")); m != nil {
+		port = m[2]
+	}
+	if port == "" {
+		return text
+	}
+	return serverPort.ReplaceAll(text, []byte("${1}"+port))
+}
+
+// moveIdentity keeps the checkpoint in dir from being taken for that of a pipeline with another server.
+func moveIdentity(t *testing.T, dir, dsl string) {
+	file := filepath.Join(dir, "state", "checkpoint.json")
+	text, err := os.ReadFile(file)
+	must(t, err)
+	var members map[string]json.RawMessage
+	must(t, json.Unmarshal(text, &members))
+	if identity, ok := members["identity"]; ok {
+		members["identity"] = withCurrentPort(identity, dsl)
+	}
+	text, err = json.Marshal(members)
+	must(t, err)
+	must(t, os.WriteFile(file, text, 0o600))
+}
+
+// adoptPlan makes the runs in dir use the plan of a release.
 func adoptPlan(t *testing.T, releaseDir, dir, dsl string) {
 	text, err := os.ReadFile(filepath.Join(releaseDir, releasedPlanFile))
 	must(t, err)
-	if address := serverAddress.FindString(dsl); address != "" {
-		text = serverAddress.ReplaceAll(text, []byte(address))
-	}
-	must(t, os.WriteFile(filepath.Join(dir, releasedPlanFile), text, 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, releasedPlanFile), withCurrentPort(text, dsl), 0o600))
 	must(t, migrate.CheckAdoption(changesOf(t, dir, adoptedPlan(t, dir).Plans[0])))
 	t.Log("resuming with the release's plan")
 }
