@@ -77,7 +77,9 @@ func TestStoppedStreamResumesAfterUpgrade(t *testing.T) {
 				t.Fatal(err)
 			}
 			wait.For(ctx, t, "the state version rises", func() error {
-				var status struct{ StateVersion uint16 }
+				var status struct {
+					StateVersion uint16 `json:"state_version"`
+				}
 				if err := c.CLI.JSON(ctx, &status, "cluster", "status"); err != nil || status.StateVersion == barn.StateVersion {
 					return err
 				}
@@ -88,7 +90,7 @@ func TestStoppedStreamResumesAfterUpgrade(t *testing.T) {
 				_, refusal := c.Run(ctx, "run", "--herd", "sales", file)
 				_, command, _ := strings.Cut(fmt.Sprint(refusal), "    "+migrate.OldProgram)
 				command, _, _ = strings.Cut(command, ">")
-				oldPlan, err := oldCLI.Run(ctx, strings.Fields(command)...)
+				oldPlan, err := oldCLI.Run(ctx, strings.Fields(strings.ReplaceAll(command, "'", ""))...)
 				if err != nil || command == "" {
 					t.Fatalf("the steps of %v failed: %v", refusal, err)
 				}
