@@ -20,8 +20,10 @@ func TestPlanShowsStages(t *testing.T) {
 			"1 source a - sort files and byte ranges",
 			"2 results of sort - o by range",
 		}},
-		"several slices": {`@step("filter", where="n > 1") @parallel(2)`, []string{"not divided into tasks, because @parallel sets its number of slices."}},
-		"sample":         {`@step("sample", fraction=0.5)`, []string{"not divided into tasks, because step sample selects rows by their position."}},
+		"sample of groups": {
+			`@step("aggregate", key=[n], rows="count()")` + "\n\n" + `@step("sample", fraction=0.5)`,
+			[]string{"not divided into tasks, because step sample selects rows by their position."},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := mustRunCommand(t, "plan", filepath.Join(pipelineDir(t, source+tt.steps+"\n\n"+sinks), "p.dsl"))

@@ -70,7 +70,7 @@ func TestLanguageVersionsOnTheCommandLine(t *testing.T) {
 		fails bool
 	}{
 		{query(), "n\n2\n", false},
-		{query("--language=0.4"), `read "Upgrade steps" in CHANGELOG.md`, true},
+		{query("--language=0.4"), "language 0.4 is no longer supported", true},
 		{query("--language=0.5"), "n\n2\n", false},
 		{query("--dialect=postgres", "--dsl"), "@dialect(postgres)", false},
 		{query("--language=9"), "unknown language version", true},

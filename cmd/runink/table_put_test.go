@@ -48,7 +48,7 @@ func TestLocalViews(t *testing.T) {
 	source(exitOK, "", duck, pg, `@step("filter", from=whole, where="half > 1", on_error=fail)`, `@discard("unused", from=duck)`)
 	query("half 3", "FROM copy")
 	source(exitUsage, "several sources above it", duck, pg)
-	source(exitUsage, `p.dsl:4:23: .*no key "max_rejected".*cannot have a contract`, `@source("table://pg", max_rejected=1) @contract("none.odcs.yaml")`)
+	source(exitUsage, `p.dsl:3:23: .*no key "max_rejected".*cannot have a contract`, `@source("table://pg", max_rejected=1) @contract("none.odcs.yaml")`)
 
 	for text, want := range map[string]string{
 		"SELECT\n  nope FROM numbers": `view.sql:2:3: .*unknown column`, `SELECT total AS half FROM "both"`: "view pg reads itself",

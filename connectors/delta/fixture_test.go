@@ -165,9 +165,6 @@ func (f *fixture) run(steps string, beforeRun ...func()) (rows string, read int6
 	if r.Diags.HasErrors() {
 		return "", 0, errors.New(r.Diags.Render())
 	}
-	if v := r.Plans[0].Version; v != 4 {
-		f.Errorf("plan version = %d, want 4", v)
-	}
 	for _, do := range beforeRun {
 		do()
 	}

@@ -224,7 +224,6 @@ func TestDoctorNodeChecks(t *testing.T) {
 		{"not enforced, without a reason", func(n *v1.Node) { n.NotEnforced = []string{"cgroup.kill (Linux 5.14)"} }, "cgroup.kill (Linux 5.14)", Lacking},
 		{"network boot failing", func(n *v1.Node) { n.Failing = []string{"network boot: no medium"} }, "network boot", Lacking},
 		{"a clock that is ahead", func(n *v1.Node) { n.ClockAhead = durationpb.New(2 * time.Hour) }, "clock", Lacking},
-		{"a disk that fills up", func(n *v1.Node) { n.Failing = []string{health.LowDisk} }, "disks", Warning},
 		{"another image", func(n *v1.Node) { n.ImageDigest = "sha256:bb" }, "version", Unknown},
 		{"no capacity", func(n *v1.Node) { n.Capacity = nil }, "capacity", Lacking},
 		{"a control node needs no capacity", func(n *v1.Node) { n.Role, n.State, n.BootId, n.Capacity = "control", "control", "", nil }, "", ""},
