@@ -18,6 +18,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/runink/runink/tools/testenv"
 )
 
 // Redfish configures a fake Redfish server, because Debian does not package a real server. The zero value follows
@@ -84,6 +86,9 @@ func StartRedfish(t Owner) *BMC { return Redfish{}.Start(t) }
 
 // Start starts the fake server.
 func (r Redfish) Start(t Owner) *BMC {
+	if r.Execute == nil {
+		needs(t, testenv.Shell) // for the chassis script
+	}
 	if r.BootTargets == nil {
 		r.BootTargets = []string{"Pxe", "UefiHttp", "Hdd", "Cd"}
 	}

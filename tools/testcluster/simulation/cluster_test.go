@@ -6,9 +6,11 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -84,7 +86,7 @@ func (c *cluster) close() {
 	c.background.Wait()
 	time.Sleep(time.Minute) // lets the libraries' goroutines reach their timeouts
 	c.checkGoroutines()
-	c.must(os.RemoveAll(c.dir))
+	c.must(removeTree(c.dir))
 }
 
 // must ends the test if err is not nil.
@@ -181,6 +183,20 @@ func (c *cluster) newDir(prefix string) string {
 	dir, err := os.MkdirTemp(c.dir, prefix+"-")
 	c.must(err)
 	return dir
+}
+
+// removeTree also removes an agent's read-only directories, which os.RemoveAll can only do as root.
+func removeTree(dir string) error {
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.IsDir() {
+			return err
+		}
+		return os.Chmod(path, 0o700)
+	})
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(dir)
 }
 
 func (c *cluster) apiAddresses() (all []string) {

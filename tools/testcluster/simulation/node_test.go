@@ -66,7 +66,7 @@ func (n *node) moveToCopy() {
 	n.c.must(os.CopyFS(n.dir, os.DirFS(old)))
 	n.c.background.Go(func() {
 		<-p.exited
-		if err := os.RemoveAll(old); err != nil {
+		if err := removeTree(old); err != nil {
 			n.c.violation("%v", err)
 		}
 	})
