@@ -115,6 +115,9 @@ func checkReleaseState(t *testing.T, commit string, v barn.View) {
 	if slices.Contains(released.SinceJobs(), commit) {
 		runs += 2 // the runs of finished jobs that did not fit in the accounting block
 	}
+	if slices.Contains(released.SinceTables(), commit) {
+		runs += 4 // in each language, one run has written a table, and a schedule has followed it
+	}
 	if all, live := model.CountRuns(v); all != runs || live != 0 {
 		t.Errorf("unexpected run count: %d runs, of which %d are unfinished", all, live)
 	}

@@ -20,19 +20,31 @@ import (
 )
 
 // Commits lists the releases, oldest first.
-var Commits = []string{"76f79f6", "70f593ee", "aeef829d", "7f52570b"}
+var Commits = []string{"76f79f6", "70f593ee", "aeef829d", "7f52570b", "98e721e7"}
 
 // Newest returns the latest release, which can run in the same cluster as the current tree.
 func Newest() string { return Commits[len(Commits)-1] }
 
+// TooOld returns the latest release whose nodes the current tree refuses.
+func TooOld() string { return Commits[len(Commits)-2] }
+
 // SinceJobs returns the releases that support batch jobs.
 func SinceJobs() []string { return Commits[1:] }
 
-// SinceEncryption returns the releases that encrypt state disks.
-func SinceEncryption() []string { return Commits[2:] }
+// SinceEncryption returns the releases that have an archive of an encrypted state disk. Release 0.5 has none yet.
+func SinceEncryption() []string { return Commits[2:4] }
+
+// NewestEncrypted returns the last of them.
+func NewestEncrypted() string {
+	all := SinceEncryption()
+	return all[len(all)-1]
+}
 
 // SinceSQL returns the releases that run SQL on streams.
 func SinceSQL() []string { return Commits[3:] }
+
+// SinceTables returns the releases that have managed tables.
+func SinceTables() []string { return Commits[4:] }
 
 // EnvCapture makes the tests of stored checkpoints record a release's checkpoints instead of testing them. Its value
 // is COMMIT=DIR, where DIR contains that release's binaries.
@@ -53,6 +65,30 @@ const (
 	Disk     = "state.img"     // state disk of a node that ran the release's image, after a bootstrap from the backup
 	Cmdline  = "cmdline"       // that node's kernel command line
 )
+
+// Bundles is a directory in the archive of a release with managed tables. It has a pipeline of several slices in each
+// language.
+const Bundles = "bundles"
+
+// The files in the archive COMMIT-tables. The keys were generated for the test and protect nothing.
+const (
+	FullBackup     = "full.barn"     // a backup that has tables, and the schedules that follow them
+	Artifacts      = "artifacts"     // directory with that backup's bundles and rows
+	RecoveryKey    = "recovery-key"  // of that backup
+	OperatorConfig = "operator.json" // the client configuration of its operator
+	OperatorKeys   = "test"          // directory with that operator's keys
+)
+
+// TablesFiles returns the files in the archive COMMIT-tables.
+func TablesFiles() []string {
+	return []string{FullBackup, Artifacts, RecoveryKey, OperatorConfig, OperatorKeys}
+}
+
+// UnpackTables is like Unpack, for a release's backup with tables.
+func UnpackTables(t *testing.T, commit string) string {
+	t.Helper()
+	return Unpack(t, commit+"-tables", TablesFiles()...)
+}
 
 // The additional files in the archive of a machine with an encrypted disk. The keys were generated for the test and
 // protect nothing.

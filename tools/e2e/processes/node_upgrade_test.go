@@ -5,10 +5,11 @@ package processes
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
-	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/tools/operator"
 	"github.com/runink/runink/tools/released"
 	"github.com/runink/runink/tools/testcluster"
@@ -16,41 +17,48 @@ import (
 	"github.com/runink/runink/tools/wait"
 )
 
-// A worker on release 0.1 works with upgraded control nodes. The worker cannot upgrade itself, so `runink node
-// upgrade` prints instructions for a manual upgrade and changes nothing.
+// The CLI and a worker refuse a cluster of the release before the previous one. The control node migrates its state,
+// and then refuses that release's worker until it is upgraded.
 //
-//test:covers cmd/runink/node_upgrade.go cmd/runink/nodecmd controlplane/runs internal/node/release cmd/runink/admin/upgrade
-func TestNodeUpgradeReportsOlderWorkers(t *testing.T) {
-	oldBinary, err := Build(t.Context(), released.Commits[0], false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	newBinary, err := Build(t.Context(), "", false)
-	if err != nil {
-		t.Fatal(err)
-	}
+//test:covers cmd/runink/admin/upgrade controlplane/apiserver controlplane/runs agent/session.go internal/apiclient
+func TestOlderReleaseIsRefused(t *testing.T) {
 	ctx := t.Context()
+	oldBinary, oldErr := Build(ctx, released.TooOld(), false)
+	newBinary, err := Build(ctx, "", false)
+	noError(t, oldErr, err)
 	c := testcluster.Start(t, namespaces.New, namespaces.Config{Dir: t.TempDir(), Program: oldBinary, Nodes: 1, Workers: 1})
+	control, worker := c.Nodes[0], c.Nodes[1]
+	boot := func(n *namespaces.Node, program namespaces.Program) {
+		t.Helper()
+		n.Program = program
+		noError(t, n.Shutdown(), n.Boot(ctx))
+	}
+	awaitRefusal := func(text string) {
+		t.Helper()
+		wait.For(ctx, t, "the worker's log has the refusal", func() error {
+			log, err := os.ReadFile(worker.Log(namespaces.Agent))
+			if err == nil && !strings.Contains(string(log), text) {
+				err = errors.New(string(log))
+			}
+			return err
+		})
+	}
+	_, err = c.Run(ctx, "herd", "put", "kept")
+	noError(t, err)
+
 	newCLI := &operator.CLI{Bin: string(newBinary), Config: c.CLI.Config}
-	if _, err := newCLI.Run(ctx, "node", "upgrade"); err == nil || !strings.Contains(err.Error(), "but control node n1 supports only 1") {
-		t.Errorf("node upgrade with an old control node: got %v, want a state version error", err)
+	if _, err := newCLI.Run(ctx, "node", "upgrade"); !strings.Contains(fmt.Sprint(err), "upgrade the cluster to release "+feature.OldestPeer) {
+		t.Errorf("node upgrade: got %v, want the upgrade step", err)
 	}
-	n1 := c.Nodes[0]
-	n1.Program = newBinary
-	if err := errors.Join(n1.Shutdown(), n1.Boot(ctx), c.Ready(ctx)); err != nil {
-		t.Fatal(err)
-	}
-	wait.For(ctx, t, "the state version is upgraded", func() error {
-		out, err := newCLI.Run(ctx, "cluster", "status")
-		if err == nil && !strings.Contains(out, fmt.Sprintf("state version  %d\n", barn.StateVersion)) {
-			err = errors.New(out)
-		}
-		return err
-	})
-	if _, err := newCLI.Run(ctx, "node", "upgrade"); err == nil || !strings.Contains(err.Error(), "n2: the agent is too old to upgrade itself: install the new binaries on the host manually") {
-		t.Errorf("node upgrade with an old worker: got %v, want instructions for a manual upgrade", err)
-	}
-	if err := c.Ready(ctx); err != nil { // no node was drained
-		t.Error(err)
+	boot(worker, newBinary)
+	awaitRefusal("but this release needs")
+
+	boot(worker, oldBinary)
+	boot(control, newBinary)
+	awaitRefusal("runs a release older than " + feature.OldestPeer)
+	boot(worker, newBinary)
+	noError(t, c.Ready(ctx))
+	if out, err := newCLI.Run(ctx, "herd", "list"); err != nil || !strings.Contains(out, "kept") {
+		t.Errorf("the herd is missing after the migration: %v\n%s", err, out)
 	}
 }

@@ -3,6 +3,7 @@
 package processes
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -10,15 +11,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/qemu"
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/released"
 	"github.com/runink/runink/tools/testcluster"
+	"github.com/runink/runink/tools/testcluster/namespaces"
 	"github.com/runink/runink/tools/testcluster/vm"
 	"github.com/runink/runink/tools/wait"
 )
 
-// A cluster on the latest release is populated with runs, finished jobs and a pending job, and all of them must
+// A cluster on the latest release is populated with runs, tables, schedules and jobs, and all of them must
 // survive an upgrade of its nodes. Bundles built by earlier releases must still run.
 //
 //test:covers controlplane agent internal/plan internal/slurm/job pipeline/bundle pipeline/runtime tools/released
@@ -30,7 +34,7 @@ func TestReleasedStateSurvivesUpgrade(t *testing.T) {
 	}
 	s := newJobSiteAt(ctx, t, released.Newest())
 	dir := t.TempDir()
-	u := shop.New(t, s.c.CLI, "../shop/orders")
+	u := shop.NewWithoutBundle(t, s.c.CLI, "../shop/orders")
 	u.Bundle = filepath.Join(dir, released.Bundle)
 	copyFile(t, "testdata/stock.dsl", filepath.Join(u.Dir, "stock.dsl"))
 	u.MustExec("build", filepath.Join(u.Dir, "stock.dsl"), "--out", u.Bundle)
@@ -47,6 +51,7 @@ func TestReleasedStateSurvivesUpgrade(t *testing.T) {
 	}
 	runs := []string{run(), run()}
 	u.MustExec("apikey", "create", "--herd", "shop", "--role", "viewer", "--name", "old")
+	storeTables(t, u, dir)
 	sh := s.shell(t)
 	const history = `sacct -nP -S 2000-01-01 --name good,bad,held -o jobname,state,exitcode`
 	const ended = `good\|COMPLETED\|0:0\nbatch\|COMPLETED\|0:0\ntrue\|COMPLETED\|0:0\nbad\|FAILED\|3:0\nbatch\|FAILED\|3:0\n`
@@ -64,22 +69,29 @@ func TestReleasedStateSurvivesUpgrade(t *testing.T) {
 		s.writeArchive(t, dir, archive)
 	}
 
-	for _, n := range s.c.Nodes {
-		n.Program = current
-		if err := errors.Join(n.Shutdown(), n.Boot(ctx), s.c.Ready(ctx)); err != nil {
-			t.Fatal(err)
+	upgrade := func(nodes ...*namespaces.Node) {
+		t.Helper()
+		for _, n := range nodes {
+			n.Program = current
+			noError(t, n.Shutdown(), n.Boot(ctx), s.c.Ready(ctx))
 		}
 	}
+	// A job runs on the last node while the others are upgraded.
+	sh(`sbatch -Q -J long -p all -w n4 --wrap 'echo >>starts; until [ -e finish ]; do sleep 0.1; done'; await 'ls starts'`, "")
+	upgrade(s.c.Nodes[:3]...)
+	sh(`touch finish; await "sacct -nX -S 2000-01-01 --name long | grep COMPLETED"; wc -l <starts`, "1")
+	upgrade(s.c.Nodes[3])
 	u.CLI.Bin = string(current)
 	for _, id := range runs {
 		if err := u.CheckOutput(ctx, id); err != nil {
 			t.Error(err)
 		}
 	}
+	checkStoredTables(t, u)
 	// The Slurm commands are still those of the older release.
 	sh(`scontrol release $(cat id); await "sacct -nX -j $(cat id) | grep COMPLETED"; `+history, ended+`held\|COMPLETED\|0:0\nbatch\|COMPLETED\|0:0`)
-	if out := u.MustExec("accounting", "--since", "2000-01-01"); strings.Count(out, `"ada"`) != 503 {
-		t.Errorf("the accounting does not have 503 jobs:\n%.2000s", out)
+	if out := u.MustExec("accounting", "--since", "2000-01-01"); strings.Count(out, `"ada"`) != 504 {
+		t.Errorf("the accounting does not have 504 jobs:\n%.2000s", out)
 	}
 	if os.Getenv(released.EnvArchive) != "" {
 		return // this test binary was built before the new archive existed
@@ -101,7 +113,25 @@ func copyFile(t *testing.T, from, to string) {
 	}
 }
 
-// writeArchive adds the control node's state to dir, which already contains the bundle, and packs dir into archive.
+func readClientConfig(t *testing.T, file string) (config clientconfig.Config) {
+	t.Helper()
+	data, err := os.ReadFile(file)
+	noError(t, err, json.Unmarshal(data, &config))
+	return config
+}
+
+// copyWithTimeScale copies a client configuration, and multiplies its timeouts.
+func copyWithTimeScale(t *testing.T, from, to string, scale retry.Scale) {
+	t.Helper()
+	config := readClientConfig(t, from)
+	for _, c := range config.Contexts {
+		c.TimeScale = scale
+	}
+	config.Path = to
+	noError(t, config.Save())
+}
+
+// writeArchive adds the control node's state to dir, which already contains the bundles, and packs dir into archive.
 func (s *jobSite) writeArchive(t *testing.T, dir, archive string) {
 	t.Helper()
 	full := filepath.Join(t.TempDir(), "full.barn")
@@ -115,7 +145,7 @@ func (s *jobSite) writeArchive(t *testing.T, dir, archive string) {
 	if err := errors.Join(n.Boot(t.Context()), s.c.Ready(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	if err := released.Pack(t.Context(), archive, dir, released.Barn, released.KEK, released.Snapshot, released.Bundle, released.Cmdline, released.Disk); err != nil {
+	if err := released.Pack(t.Context(), archive, dir, released.Barn, released.KEK, released.Snapshot, released.Bundle, released.Cmdline, released.Disk, released.Bundles); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -144,8 +174,8 @@ func (s *jobSite) writeDisk(t *testing.T, backup, dir string) {
 	fingerprint, err := h.AwaitFingerprint(ctx, "n1", mark)
 	must(err)
 	cli := *s.c.CLI
-	cli.Config += ".machine" // Bootstrapping rewrites the addresses in the config file, so use a copy in the same directory as the keys.
-	copyFile(t, s.c.CLI.Config, cli.Config)
+	cli.Config += ".machine"                             // Bootstrapping rewrites the addresses in the config file, so use a copy in the same directory as the keys.
+	copyWithTimeScale(t, s.c.CLI.Config, cli.Config, 10) // The machine is emulated.
 	_, err = cli.Run(ctx, "cluster", "bootstrap", "--node", "n1", "--address", h.API("n1"), "--fingerprint", fingerprint, "--from", backup, "--recovery-key", s.c.RecoveryKey)
 	must(err)
 	must(h.AwaitReady(ctx, "n1", mark))

@@ -152,7 +152,7 @@ func TestDividedRunOnTwoReleases(t *testing.T) {
 		n.Program = newBinary
 		l.must(errors.Join(n.Shutdown(), n.Boot(ctx), l.c.Ready(ctx)))
 	}
-	wait.For(ctx, t, "the state version in which workers survive", func() error {
+	wait.For(ctx, t, "the newest state version", func() error {
 		status, err := l.c.Run(ctx, "cluster", "status")
 		if err == nil && !strings.Contains(status, fmt.Sprintf("state version  %d\n", barn.StateVersion)) {
 			err = errors.New(status)
@@ -163,13 +163,13 @@ func TestDividedRunOnTwoReleases(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		first, next []*namespaces.Node // next is nil if the coordinator does not die
-		used        []*namespaces.Node // by the first attempt; a new coordinator gets no workers on old nodes
+		used        []*namespaces.Node // by the first attempt; a coordinator gets only workers of its release
 	}{
 		{"new", current, nil, current},
-		{"old", old, nil, l.c.Nodes},
+		{"old", old, nil, old},
 		{"new then old", current, old, current},
-		{"old then new", old, current, l.c.Nodes},
-		{"old then old", old, old, l.c.Nodes},
+		{"old then new", old, current, old},
+		{"old then old", old, old, old},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l.t = t

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -34,24 +35,6 @@ func threeNodes(ctx context.Context, t *testing.T, workers int) *namespaces.Clus
 		t.Fatal(err)
 	}
 	return testcluster.Start(t, namespaces.New, namespaces.Config{Dir: t.TempDir(), Program: program, Nodes: 3, Workers: workers})
-}
-
-// checkNewSettingsAreRefused uses the current CLI with a cluster of the previous release.
-func checkNewSettingsAreRefused(ctx context.Context, t *testing.T, cli *operator.CLI) {
-	t.Helper()
-	for _, line := range []string{
-		"partition put secret --nodes-with x --allow-groups 100", "partition put secret --nodes-with x --forward",
-		"user put secret --uid 2001 --gid 2000 --herds shop --associations shop=normal", "partition set secret --down", "cluster export", "rollout list",
-	} {
-		if _, err := cli.Run(ctx, strings.Fields(line)...); err == nil || !strings.Contains(err.Error(), "upgrade all control nodes first") {
-			t.Errorf("%s: got %v, want a request to upgrade", line, err)
-		}
-	}
-	for _, kind := range []string{"partition", "user"} {
-		if out, err := cli.Run(ctx, kind, "list"); err != nil || strings.Contains(out, "secret") {
-			t.Errorf("a refused command has stored a %s: %v\n%s", kind, err, out)
-		}
-	}
 }
 
 // A cluster on the previous release is upgraded node by node under load, once with the leader first and once with
@@ -85,7 +68,10 @@ func TestUpgradeUnderLoad(t *testing.T) {
 			}
 
 			newCLI := &operator.CLI{Bin: string(newBinary), Config: c.CLI.Config}
-			checkNewSettingsAreRefused(ctx, t, newCLI)
+			copyFile(t, "testdata/stock.dsl", filepath.Join(u.Dir, "stock.dsl"))
+			if _, err := newCLI.Run(ctx, "run", filepath.Join(u.Dir, "stock.dsl")); !strings.Contains(fmt.Sprint(err), "upgrade the cluster") {
+				t.Errorf("a new plan on the old cluster: got %v, want the upgrade step", err)
+			}
 
 			l := u.Load(ctx)
 			defer l.Stop()

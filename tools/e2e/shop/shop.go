@@ -66,6 +66,15 @@ func (u *User) MustExec(args ...string) string {
 // New creates a user with a herd and a secret. pipeline is the path of this package's orders directory.
 func New(t *testing.T, cli *operator.CLI, pipeline string) *User {
 	t.Helper()
+	u := NewWithoutBundle(t, cli, pipeline)
+	u.Bundle = filepath.Join(u.Dir, "orders.bundle")
+	u.MustExec("build", filepath.Join(u.Dir, "orders.dsl"), "--out", u.Bundle)
+	return u
+}
+
+// NewWithoutBundle is New for a caller that sets Bundle. It spares the build of the Go steps.
+func NewWithoutBundle(t *testing.T, cli *operator.CLI, pipeline string) *User {
+	t.Helper()
 	u := &User{t: t, CLI: cli, Dir: t.TempDir()}
 	if err := os.CopyFS(u.Dir, os.DirFS(pipeline)); err != nil {
 		t.Fatal(err)
@@ -94,8 +103,6 @@ func New(t *testing.T, cli *operator.CLI, pipeline string) *User {
 	u.want = strings.Join(want, "\n")
 	u.MustExec("herd", "put", "shop")
 	u.MustExec("secret", "put", "--herd", "shop", "--file", password, "warehouse/password")
-	u.Bundle = filepath.Join(u.Dir, "orders.bundle")
-	u.MustExec("build", filepath.Join(u.Dir, "orders.dsl"), "--out", u.Bundle)
 	return u
 }
 
