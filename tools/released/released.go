@@ -31,14 +31,8 @@ func TooOld() string { return Commits[len(Commits)-2] }
 // SinceJobs returns the releases that support batch jobs.
 func SinceJobs() []string { return Commits[1:] }
 
-// SinceEncryption returns the releases that have an archive of an encrypted state disk. Release 0.5 has none yet.
-func SinceEncryption() []string { return Commits[2:4] }
-
-// NewestEncrypted returns the last of them.
-func NewestEncrypted() string {
-	all := SinceEncryption()
-	return all[len(all)-1]
-}
+// SinceEncryption returns the releases that encrypt state disks.
+func SinceEncryption() []string { return Commits[2:] }
 
 // SinceSQL returns the releases that run SQL on streams.
 func SinceSQL() []string { return Commits[3:] }

@@ -110,7 +110,7 @@ func (r *trustedRack) dropJournal() {
 //test:covers init/revoke.go init/encrypt.go internal/trust/efi internal/trust/diskkey internal/trust/secureboot
 func TestRevokeAnImage(t *testing.T) {
 	r := newMachines(t)
-	r.must(os.CopyFS(r.dir, os.DirFS(released.UnpackEncrypted(t, released.NewestEncrypted()))))
+	r.must(os.CopyFS(r.dir, os.DirFS(released.UnpackEncrypted(t, released.Newest()))))
 	r.signImage(cloudImage, "old")
 	r.expect("revoked", "image revoke --keys %s old", released.SiteKeys)
 	r.bootSigned(cloudImage)

@@ -79,7 +79,7 @@ func (s *site) writeMedium(kind, image string, args ...string) string {
 // test that is not about enrolment saves one boot by starting with these.
 func enrolledKeys(t *testing.T, dir string) (vars []byte) {
 	t.Helper()
-	from := released.UnpackEncrypted(t, released.NewestEncrypted())
+	from := released.UnpackEncrypted(t, released.Newest())
 	signtest.Must(t, os.RemoveAll(dir))
 	signtest.Must(t, os.Rename(filepath.Join(from, released.SiteKeys), dir))
 	vars, err := os.ReadFile(filepath.Join(from, released.Firmware))
