@@ -22,7 +22,7 @@ import (
 func withCopies(t *testing.T, dir, dsl string) string {
 	t.Helper()
 	write(t, dir, "idle.csv", "n\n1\n")
-	return dsl + "\n" + `@source("file://idle.csv", on_error=fail)` + "\n\n" + `@discard("unconnected", name=idle_rows)` + "\n"
+	return dsl + "\n" + `@source("file://idle.csv", on_error=fail)` + "\n\n" + `@discard("unconnected", from=idle, name=idle_rows)` + "\n"
 }
 
 // The result has the same rows in the same order, however many slices read the source.

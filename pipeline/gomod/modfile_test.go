@@ -43,7 +43,7 @@ go 1.20
 require (
 	github.com/runink/runink/sdk v0.3.0
 	golang.org/x/sys v0.99.0
-	golang.org/x/net v0.0.1
+	golang.org/x/text v0.0.1
 	example.com/lib v1.0.0
 )
 
@@ -71,8 +71,8 @@ replace github.com/runink/runink/sdk => ../elsewhere
 	for _, r := range f.Require {
 		version[r.Mod.Path] = r.Mod.Version
 	}
-	if version["golang.org/x/sys"] != "v0.99.0" || version["golang.org/x/net"] == "v0.0.1" || version[Engine] == "" {
-		t.Errorf("requirements = %v, want the user's x/sys, a newer x/net and the engine", version)
+	if version["golang.org/x/sys"] != "v0.99.0" || version["golang.org/x/text"] == "v0.0.1" || version[Engine] == "" {
+		t.Errorf("requirements = %v, want the user's x/sys, a newer x/text and the engine", version)
 	}
 	replaced := map[string]string{}
 	for _, r := range f.Replace {

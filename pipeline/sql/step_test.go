@@ -36,7 +36,7 @@ func TestSameRowsInSlicesAndTasks(t *testing.T) {
 		SELECT s.id, size, n FROM n JOIN shops s ON s.id = shop JOIN (VALUES (1, 'small'), (2, 'large')) v(id, size) ON v.id = s.id
 		WHERE n <= (SELECT max(n) FROM n) ORDER BY s.id DESC`
 	// Tasks cannot divide a pipeline with an unconnected part, so @parallel makes copies.
-	const unconnected = "\n\n" + `@source("file://shops.csv", name=idle, on_error=fail)` + "\n\n" + `@discard("unconnected")`
+	const unconnected = "\n\n" + `@source("file://shops.csv", name=idle, on_error=fail)` + "\n\n" + `@discard("unconnected", from=idle)`
 	plain := compileWithData(t, sources+queryStep("", query)+rowsSink)
 	parallel := compileWithData(t, sources+queryStep("@parallel(2)", query)+rowsSink+unconnected)
 	runPipeline(t, plain)

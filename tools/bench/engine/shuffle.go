@@ -20,7 +20,7 @@ var (
 // parallelize adds @parallel(3) to every source, join, aggregate and sort in a pipeline. joinOptions is appended to
 // the annotation's arguments for joins. An unconnected part keeps tasks from dividing the pipeline, so that it gets copies.
 func parallelize(dsl, joinOptions string) string {
-	const unconnected = "\n" + `@source("file://data/region.parquet", name=idle, on_error=fail)` + "\n\n" + `@discard("unconnected")` + "\n"
+	const unconnected = "\n" + `@source("file://data/region.parquet", name=idle, on_error=fail)` + "\n\n" + `@discard("unconnected", from=idle)` + "\n"
 	return joinStep.ReplaceAllString(sourceAggregateOrSort.ReplaceAllString(dsl, "@parallel(3) $0"), "@parallel(3"+joinOptions+") $0") + unconnected
 }
 
