@@ -6,17 +6,20 @@ import (
 )
 
 func TestDefaultsGiveRightResults(t *testing.T) {
-
 	const sum = `@step("derive", c="a + b")` + "\n\n" + `@step("aggregate", key=[], s="sum(a)")`
 	lateNull := strings.Repeat(`{"s":"`+strings.Repeat("x", 100)+`"}`+"\n", 90_000) + `{"s":null}`
 	for name, c := range map[string]struct{ file, data, step, want string }{
 		"a null keeps its row":    {"in.csv", "k,a,b\nx,1,2\nx,5,\n", sum, `{"s":6}`},
 		"a null after the sample": {"in.jsonl", lateNull, `@step("filter", where="s == nil")`, `{"s":null}`},
-		"a window keeps its zone": {"in.csv", "t\n2024-01-01T10:30:00+02:00\n",
+		"a window keeps its zone": {
+			"in.csv", "t\n2024-01-01T10:30:00+02:00\n",
 			sqlStep("SELECT typeof(window_start) AS v, window_end FROM tumble(src, t, INTERVAL '1 hour') GROUP BY window_start, window_end"),
-			`{"v":"TIMESTAMP WITH TIME ZONE","window_end":"2024-01-01T09:00:00Z"}`},
-		"a window without a zone": {"in.csv", "t\n2024-01-01 10:30:00\n",
-			sqlStep("SELECT typeof(window_start) AS v FROM tumble(src, t, INTERVAL '1 hour') GROUP BY window_start"), `{"v":"TIMESTAMP"}`},
+			`{"v":"TIMESTAMP WITH TIME ZONE","window_end":"2024-01-01T09:00:00Z"}`,
+		},
+		"a window without a zone": {
+			"in.csv", "t\n2024-01-01 10:30:00\n",
+			sqlStep("SELECT typeof(window_start) AS v FROM tumble(src, t, INTERVAL '1 hour') GROUP BY window_start"), `{"v":"TIMESTAMP"}`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -183,7 +183,6 @@ type options struct {
 	connectors    connect.FactCache
 	query         *Query  // set if the pipeline was generated for it
 	member        *Member // set if the file belongs to a project
-
 }
 
 // assumptions records which permissive types a compilation used. Each of them can be disabled by a field of options.
