@@ -126,6 +126,21 @@ func TestRejectedRowsOnTheExcludingSide(t *testing.T) {
 	}
 }
 
+func TestExcludingSideWithUnmatchedRows(t *testing.T) {
+	steps := func(condition string) string {
+		return `@step("filter", name=second, from=blocked, where="cust == 2")` + "\n\n" +
+			`@step("join", name=known, from=orders, with=second, on=cust, where="` + condition + `")` + "\n\n" +
+			`@step("join", from=orders, with=known, on=cust, kind=anti)`
+	}
+	dir, dsl := shopPipeline(t, steps("int(why) > 0"), false)
+	run(t, dir, dsl).wantError(t, "reject row")
+
+	dir, dsl = shopPipeline(t, steps("why != ''"), false)
+	if o := run(t, dir, dsl); o.err != nil || len(o.rows) != 2 || !strings.Contains(o.deadLetters[0], "unmatched") {
+		t.Errorf("got %q, %q, %v; want two rows and an unmatched row", o.rows, o.deadLetters, o.err)
+	}
+}
+
 func TestLargeIntegersKeepTheirDigits(t *testing.T) {
 	for _, value := range []string{"coalesce(u, 0)", "max(CASE WHEN cust > 0 THEN u ELSE 0 END)", "greatest(u, 1)", "u::hugeint"} {
 		step := sqlStep("SELECT " + value + " AS x FROM (SELECT cust, nullif('1844674407370955161' || cust, '')::ubigint AS u FROM orders WHERE cust = 1)")

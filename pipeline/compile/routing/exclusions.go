@@ -5,43 +5,32 @@ import (
 	"slices"
 
 	"github.com/runink/runink/pipeline/compile/graph"
-	"github.com/runink/runink/pipeline/lang"
 )
 
-// guardExclusions sets on_error=fail on the blocks whose rows exclude other rows, because a rejected row would there add
-// wrong rows to the result. hasOwnDLQ reports whether a @dlq is meant for that particular block. The result is true if
-// a block was changed.
-func guardExclusions(g *graph.Graph, hasCatchAll bool, hasOwnDLQ func(*graph.Block) bool) (guarded bool) {
-	excludesFrom := findExcluding(g)
-	warned := map[*graph.Block]bool{}
+// guardExclusions returns the blocks whose rejected rows must fail the run, because those rows exclude others, and
+// without them the result would have wrong rows. hasOwnDLQ reports whether a @dlq is meant for that particular block.
+func guardExclusions(g *graph.Graph, hasOwnDLQ func(*graph.Block) bool) map[*graph.Block]bool {
+	excluding := findExcluding(g)
+	guarded := map[*graph.Block]bool{}
 	for _, b := range g.Blocks {
-		result := excludesFrom[b]
-		written := cmp.Or(b.Query, b)
-		if result == nil || !b.HasPort("rejected") || b.OnError != "" || b.MaxRejected != "" || g.PortStep(b, "rejected") != nil || hasOwnDLQ(written) {
+		if !excluding[b] || !b.HasPort("rejected") || b.OnError != "" || b.MaxRejected != "" || g.PortStep(b, "rejected") != nil || hasOwnDLQ(cmp.Or(b.Query, b)) {
 			continue
 		}
+		guarded[b] = true
 		// on_error=fail would also apply to unmatched and late rows.
-		divertsRows := slices.ContainsFunc(b.Failures, func(f graph.Failure) bool { return f.Port != "rejected" })
-		switch {
-		case !divertsRows:
+		if !slices.ContainsFunc(b.Failures, func(f graph.Failure) bool { return f.Port != "rejected" }) {
 			b.OnError = "fail"
-			guarded = true
-		case hasCatchAll && !warned[written]:
-			warned[written] = true
-			g.Diags.Add(lang.CodeFailure, written.Pos, written.Width(), "if %s %q rejects a row, step %q may keep rows that it should exclude", written.Kind, written.Name, result.Name).Warn().
-				WithHint("write on_error=fail to fail the run instead, or on_error=dlq to accept that")
 		}
 	}
 	return guarded
 }
 
-// findExcluding maps each block on an excluding side to a step from whose result it removes rows.
-func findExcluding(g *graph.Graph) map[*graph.Block]*graph.Block {
-	found := map[*graph.Block]*graph.Block{}
+// findExcluding returns the blocks whose rows remove rows from the result of a step.
+func findExcluding(g *graph.Graph) map[*graph.Block]bool {
+	found := map[*graph.Block]bool{}
+	add := func(excluding *graph.Block) { found[excluding] = true }
 	absent := absences{g.Params.List, map[graph.Ref]absentValue{}, map[graph.Ref][]side{}}
 	for _, b := range g.Blocks {
-		result := cmp.Or(b.Query, b)
-		add := func(excluding *graph.Block) { found[excluding] = cmp.Or(found[excluding], result) }
 		visited := map[*graph.Block]bool{}
 		for _, excluding := range b.Excluding {
 			if excluding.Query == b { // A part may also read the other side.
@@ -54,7 +43,7 @@ func findExcluding(g *graph.Graph) map[*graph.Block]*graph.Block {
 		if join != nil {
 			walkUpstream(join.Right.Block, visited, add)
 		}
-		if result.MeasuresRule || g.Diags.HasErrors() {
+		if cmp.Or(b.Query, b).MeasuresRule || g.Diags.HasErrors() {
 			continue
 		}
 		for _, s := range slices.Concat(absent.visit(b), absent.nullKeys(join)) {

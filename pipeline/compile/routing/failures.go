@@ -22,7 +22,7 @@ func routeFailures(g *graph.Graph) {
 			attachedDLQs[d.AttachedTo] = d
 		}
 	}
-	guarded := guardExclusions(g, catchAll != nil, func(b *graph.Block) bool {
+	guarded := guardExclusions(g, func(b *graph.Block) bool {
 		return cmp.Or(attachedDLQs[b], dlqByInput[b.Name], dlqByInput[b.Name+".rejected"]) != nil
 	})
 	for _, b := range g.Blocks {
@@ -45,9 +45,13 @@ func routeFailures(g *graph.Graph) {
 			}
 			continue
 		}
-		addFailureEdges(g, b, attached, catchAll, dlqByInput)
+		failures := mergeFailures(b.Failures)
+		if guarded[b] { // A rejected row without a destination fails the run.
+			failures = slices.DeleteFunc(failures, func(f graph.Failure) bool { return f.Port == "rejected" })
+		}
+		addFailureEdges(g, b, failures, attached, catchAll, dlqByInput)
 	}
-	removeUnreachableDLQs(g, guarded || g.GuardsReplica)
+	removeUnreachableDLQs(g, len(guarded) > 0 || g.GuardsReplica)
 }
 
 // queryCanReject reports whether any part of b, such as a step of its query, can reject rows.
@@ -76,11 +80,11 @@ func removeUnreachableDLQs(g *graph.Graph, guarded bool) {
 }
 
 // addFailureEdges creates the edges from a block's failure ports to dead-letter outputs.
-func addFailureEdges(g *graph.Graph, b, attached, catchAll *graph.Block, dlqByInput map[string]*graph.Block) {
+func addFailureEdges(g *graph.Graph, b *graph.Block, failures []graph.Failure, attached, catchAll *graph.Block, dlqByInput map[string]*graph.Block) {
 	explicit := b.OnError == "dlq"
 	b.OnError = ""
 	var unhandled []string // kinds of rejection that have no destination
-	for _, f := range mergeFailures(b.Failures) {
+	for _, f := range failures {
 		name := cmp.Or(b.Query, b).Name
 		to := cmp.Or(attached, dlqByInput[name+"."+f.Port], dlqByInput[name])
 		if to == nil && g.PortStep(b, f.Port) != nil {
