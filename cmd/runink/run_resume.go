@@ -113,7 +113,7 @@ func (x planChooser) compileForOldCheckpoint(ctx context.Context, code *compile.
 	if err != nil {
 		return nil, err
 	}
-	if problem := migrate.LostState(changes); problem != "" {
+	if problem := migrate.WhyNotResume(p, changes); problem != "" {
 		return nil, migrate.PlanRequired(code.Name, problem, x.commands())
 	}
 	fmt.Fprintf(x.c.ErrOrStderr(), "note: an earlier release wrote the checkpoint of %s; it continues with a new plan, and so with the results of this release\n", code.Name)

@@ -114,6 +114,18 @@ func TestRefusedAdoptionChangesNothing(t *testing.T) {
 	}
 }
 
+// Language 0.4 gave string() of a date a time of day, so the keys of the old checkpoint would not match.
+func TestOldKeysNeedTheOldPlan(t *testing.T) {
+	dsl := strings.Replace(thresholdDSL, `"filter", where="id > ${least}"`, `"derive", id="string(day)"`, 1)
+	t.Chdir(goModule(t, map[string]string{"in/1.csv": "day\n2026-01-01\n", "big.dsl": dsl}))
+	args := []string{"run", "--local", "--state", "state", "big.dsl"}
+	runUntilFirstLine(t, args...)
+	editManifest(t, func(members map[string]any) { delete(members, "plan") })
+	if _, err := runCommand(t, args...); err == nil || !strings.Contains(err.Error(), "step derive may now compute other values") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
 func TestDamagedPlanOfACheckpoint(t *testing.T) {
 	args := stoppedStream(t)
 	last, err := local.ReadState("state", "big")

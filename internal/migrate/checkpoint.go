@@ -42,14 +42,28 @@ func PlanRequired(pipeline, problem string, c Commands) error {
 			OldProgram, OldProgram, strings.Join(c.Plan, " "), file, AdoptFlag, file, strings.Join(c.Run, " "))
 }
 
-// LostState describes the first state that a run would have to drop. It returns "" if there is none.
-func LostState(changes []checkpoint.Change) string {
+// WhyNotResume returns the reason why the new plan p cannot continue from an old checkpoint, or "" if it can. changes
+// compares the two.
+func WhyNotResume(p *plan.Plan, changes []checkpoint.Change) string {
+	holdsValues := false
 	for _, c := range changes {
 		if c.State == checkpoint.Lost && c.Reason != checkpoint.ColumnRemoved {
 			return fmt.Sprintf("a new plan would lose the state of %s", c.Block)
 		}
+		if b := p.Find(c.Block); b != nil && b.Step != nil && c.State == checkpoint.Kept {
+			holdsValues = true
+		}
+	}
+	if i := slices.IndexFunc(p.Blocks, usesTypedValues); holdsValues && i >= 0 {
+		return fmt.Sprintf("step %s may now compute other values than those in the state", p.Blocks[i].Name)
 	}
 	return ""
+}
+
+// usesTypedValues reports whether a step computes a column from the type of a value where language 0.4 used its text, as
+// string() of a date does. The column keeps its type, so a stored key would silently stop matching.
+func usesTypedValues(b plan.Block) bool {
+	return b.Step != nil && slices.ContainsFunc(b.Step.Exprs, func(e plan.Named) bool { return strings.Contains(e.Expr, "sql_by_value(") })
 }
 
 const opAdopt = "adopt plan"

@@ -46,7 +46,7 @@ func changesOf(t *testing.T, dir string, p *plan.Plan) []checkpoint.Change {
 
 func resumesWithNewPlan(t *testing.T, dir, dsl string) bool {
 	r := Compile(t, dir, dsl, filepath.Join(dir, "state"))
-	return !r.Diags.HasErrors() && migrate.LostState(changesOf(t, dir, r.Plans[0])) == ""
+	return !r.Diags.HasErrors() && migrate.WhyNotResume(r.Plans[0], changesOf(t, dir, r.Plans[0])) == ""
 }
 
 var serverPort = regexp.MustCompile(`(127\.0\.0\.1:|"port":")(\d+)`)
