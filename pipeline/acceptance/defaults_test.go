@@ -11,6 +11,10 @@ func TestDefaultsGiveRightResults(t *testing.T) {
 	for name, c := range map[string]struct{ file, data, step, want string }{
 		"a null keeps its row":    {"in.csv", "k,a,b\nx,1,2\nx,5,\n", sum, `{"s":6}`},
 		"a null after the sample": {"in.jsonl", lateNull, `@step("filter", where="s == nil")`, `{"s":null}`},
+		"bytes equal their literal": {
+			"in.csv", "s\nabc\nx\n", sqlStep("SELECT s, s::bytea AS b FROM src") + "\n\n" + `@step("filter", where="b == 'abc' and b in ['abc', 'x']")` + "\n\n" + `@step("select", fields=[s])`,
+			`{"s":"abc"}`,
+		},
 		"a window keeps its zone": {
 			"in.csv", "t\n2024-01-01T10:30:00+02:00\n",
 			sqlStep("SELECT typeof(window_start) AS v, window_end FROM tumble(src, t, INTERVAL '1 hour') GROUP BY window_start, window_end"),

@@ -202,7 +202,7 @@ func (p *builder) keyOperands(operands []*Node, ordered bool) error {
 	common := types.Null
 	for _, x := range operands {
 		t := p.types.Of(x)
-		if t != types.UUID && !NeedsKey(t, ordered) {
+		if !isOwnKey(t) && !NeedsKey(t, ordered) {
 			continue
 		}
 		wider, ok := types.Common(common, t)
@@ -224,7 +224,10 @@ func (p *builder) keyOperands(operands []*Node, ordered bool) error {
 	return nil
 }
 
-// keyAs converts x to t, and returns its key. A UUID's text is its key.
+// isOwnKey reports whether the text that holds a type compares as its values do. A literal may have another form.
+func isOwnKey(t types.Type) bool { return t == types.UUID || t == types.Binary }
+
+// keyAs converts x to t, and returns its key.
 func (p *builder) keyAs(x *Node, t types.Type) (_ *Node, err error) {
 	switch from := p.types.Of(x); {
 	case t.Contains(types.JSONKind):
@@ -241,7 +244,7 @@ func (p *builder) keyAs(x *Node, t types.Type) (_ *Node, err error) {
 	default:
 		err = fmt.Errorf("cannot compare %s with a value of type %s", t, KindName(x.Kind))
 	}
-	if err != nil || t == types.UUID {
+	if err != nil || isOwnKey(t) {
 		return x, err
 	}
 	return p.applyKernel(registry.SortKey, x, t, types.Binary)
@@ -253,7 +256,7 @@ func (p *builder) literalKey(text string, t types.Type) (*Node, error) {
 		return nil, err
 	}
 	key := stored.Format(types.Binary, t.AppendKey(nil, v))
-	if t == types.UUID {
+	if isOwnKey(t) {
 		key = stored.Format(t, v)
 	}
 	p.usesTypes = p.usesTypes || key != text

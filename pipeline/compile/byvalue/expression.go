@@ -37,7 +37,7 @@ func NewScope(g *graph.Graph, from *graph.Block, fields []plan.Field) *Scope {
 		case kind != expr.String && kind != expr.JSON:
 		case t == types.UUID || t.OpaqueName() == "uuid":
 			s.types[f.Name] = types.UUID
-		case expr.NeedsKey(t, true):
+		case t == types.Binary || expr.NeedsKey(t, true):
 			s.types[f.Name] = t.Bare()
 		}
 	}
