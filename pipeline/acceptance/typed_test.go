@@ -216,18 +216,12 @@ func TestContractConvertsWideDecimals(t *testing.T) {
 	}
 }
 
-// In earlier releases a sum had 18 digits, and the contract of a downstream block may depend on that precision.
-func TestSumStaysNarrowForALaterBlock(t *testing.T) {
+func TestContractThatIsNarrowerThanASum(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
 	dir := moduleWith(t, map[string]string{"contracts/c.go": moneyContracts, "in.csv": "price\n1.5\n2\n"})
 	const sum = `@step("aggregate", key=[], total="sum(decimal(price, 2) * 2)")`
-	for steps, version := range map[string]int{sum: 3, sum + ` @contract("contracts.Sum")`: 2} {
-		dsl := pipelineWith("in.csv", steps, "out.jsonl")
-		run(t, dir, dsl).wantRows(t, `{"total":7.00}`)
-		if got := planOf(t, dir, dsl).Version; got != version {
-			t.Errorf("%s: plan version = %d, want %d", steps, got, version)
-		}
-	}
+	run(t, dir, pipelineWith("in.csv", sum, "out.jsonl")).wantRows(t, `{"total":7.00}`)
+	run(t, dir, pipelineWith("in.csv", sum+` @contract("contracts.Sum")`, "out.jsonl")).wantError(t, "decimal(38,2)")
 }
 
 func TestNullOfJSONIsAValue(t *testing.T) {

@@ -435,6 +435,11 @@ func (s *scenario) applyOutputContract(b *graph.Block, a *lang.Annotation) {
 			d := s.Diags.Add(lang.CodeType, a.Pos, a.Width(), "step %s produces %s, but its contract is %s", b.Name, b.OutSchema.Name, c.Name)
 			b.OutSchema.AddFieldsNote(d)
 			c.AddFieldsNote(d)
+			for _, want := range c.Fields {
+				if have := b.OutSchema.Field(want.Name); have != nil && describeType(*have) != describeType(want) {
+					d.Note("%s is %s, but the contract has %s", want.Name, describeType(*have), describeType(want))
+				}
+			}
 			d.WithHint("change the step to return %s", c.Name)
 			return
 		}
