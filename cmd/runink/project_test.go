@@ -120,7 +120,7 @@ func TestPlanNamesWhatBreaksOutsideTheProject(t *testing.T) {
 	}
 	expectCommand(t, exitOK, "^- taxi.marts.tips table tips is kept, but no longer updated for report", "plan", ".", "--target", "dev")
 	replaceInFile(t, "load/trips.dsl", "@partitioned", "@param(limit) @partitioned")
-	expectCommand(t, exitUsage, `^load/trips.dsl:3:1: error\[E221\]: the pipeline cannot be scheduled`, "apply", ".", "--target", "dev")
+	expectCommand(t, exitUsage, `^load/trips.dsl:2:1: error\[E221\]: the pipeline cannot be scheduled`, "apply", ".", "--target", "dev")
 }
 
 //test:covers pipeline/compile/gotypes pipeline/project

@@ -75,9 +75,9 @@ func TestSynthRowsKeepAndBreakTheContract(t *testing.T) {
 		{"in.parquet", "", inGo, 33},
 		{"in.avro", "", inGo, 33},
 		{"in.arrow", "", inGo, 33},
-		{"odcs.csv", "", `@contract("c.yaml")`, 5},
-		{"odcs.json", "", `@contract("c.yaml")`, 5},
-		{"odcs.parquet", "", `@contract("c.yaml")`, 3},
+		{"odcs.csv", "", `@contract("c.yaml")`, 7},
+		{"odcs.json", "", `@contract("c.yaml")`, 7},
+		{"odcs.parquet", "", `@contract("c.yaml")`, 5},
 	} {
 		t.Run(tt.file, func(t *testing.T) {
 			dir := goModule(t, map[string]string{

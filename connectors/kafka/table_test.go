@@ -257,7 +257,7 @@ func testDebeziumAvro(t *testing.T, w *registryTopic) {
 	row := map[string]any{"price": big.NewRat(3, 2), "at": int64(1), "b": []byte{1}}
 	event := map[string]any{"before": nil, "after": map[string]any{"Value": row}, "op": "c"}
 	w.put(t, &kgo.Record{Key: []byte("1"), Value: encoded(t, w.register(t, sr.Schema{Schema: envelope}), envelope, event)})
-	w.logChanges(t, fmt.Sprintf("changes=debezium, registry=%q", w.url)).want("price,at,b,op", `1.50,1970-01-01T00:00:00.000001Z,\x01,insert`)
+	w.logChanges(t, fmt.Sprintf("changes=debezium, registry=%q", w.url)).want("price,at,b,op", `1.50,1970-01-01T00:00:00.000001,\x01,insert`)
 }
 
 // The sink writes Protobuf and tombstones, and the source takes its column types from the schema.

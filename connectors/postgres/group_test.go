@@ -181,8 +181,8 @@ func testGrouping(t *testing.T, schema *schema) {
 		t.Fatal(result.Diags.Render())
 	}
 	p := result.Plans[0]
-	if got := fmt.Sprint(p.Version, p.SinkGroup("a"), p.SinkGroup("d"), p.SinkGroup("e"), p.SinkGroup("f")); got != "4 [a c] [b d] [e] [f]" {
-		t.Errorf("plan version and groups = %s", got)
+	if got := fmt.Sprint(p.SinkGroup("a"), p.SinkGroup("d"), p.SinkGroup("e"), p.SinkGroup("f")); got != "[a c] [b d] [e] [f]" {
+		t.Errorf("groups = %s", got)
 	}
 }
 

@@ -64,7 +64,7 @@ func testBatchOrdersNumericText(t *testing.T, schema *schema) {
 		{`@step("window", by=[id], m="min(n)") @step("derive", n="m") @step("select", except=[m])`, "SELECT id, min(n) OVER (ORDER BY id), NULL FROM t"},
 		{`@step("sort", by=["-n"]) @parallel(2) @step("limit", n=4)`, "SELECT id, n, NULL FROM t ORDER BY n DESC NULLS LAST LIMIT 4"},
 		{`@step("top", n=3, by=[n], name=low)` + "\n\n" + sqlStep("SELECT * FROM low"), "SELECT id, n, NULL FROM t ORDER BY n LIMIT 3"},
-		{`@step("top", n=3, by=[n], name=low) @step("join", from=t, with=low, on=id) @step("derive", n="low_columns_n") @step("select", fields=[id, n])`, "SELECT id, n, NULL FROM t ORDER BY n LIMIT 3"},
+		{`@step("top", n=3, by=[n], name=low) @step("join", from=t, with=low, on=id) @step("derive", n="low_n") @step("select", fields=[id, n])`, "SELECT id, n, NULL FROM t ORDER BY n LIMIT 3"},
 		{`@step("aggregate", key=[], n="max(n, where=id < 20)", id="min_by(id, n) + 1", r="first(id, by=[-n], where=id < 3)")`, "SELECT 24, 1e60, 2"},
 		{`@step("aggregate", key=[], n="percentile_disc(n, 0.1)", id="count()")`, "SELECT 15, -10, NULL"},
 		{`@step("aggregate", key=[id], n="max(n)") @step("top", n=2, by=[n])`, "SELECT id, n, NULL FROM t ORDER BY n LIMIT 2"},

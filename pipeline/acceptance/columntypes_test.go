@@ -138,11 +138,6 @@ func TestWideDecimalsAreTextOnlyOnRequest(t *testing.T) {
 	run(t, dir, readPipeline("in.parquet", `, types=["id=string"]`, `"filter", where="id == '7'"`)).wantRows(t, `{"id":"7"}`)
 }
 
-// withSecondSource adds the source "other" to a pipeline.
-func withSecondSource(file, dsl string) string {
-	return strings.Replace(dsl, "@source(", `@source("file://`+file+`", name="other")`+"\n\n@source(", 1)
-}
-
 func TestLikelyMistakesInExpressions(t *testing.T) {
 	x := func(expression string) []string { return steps(`"derive", x="`+expression+`"`, `"select", fields=[x]`) }
 	const names, days = "a,b,a-b,a/b\n4,2,7,8\n", "day\n2024-01-31\n"

@@ -33,7 +33,7 @@ func writeBeyondSample(t *testing.T, dir, suffix, sampled, unsampled string) {
 
 func TestValuesBeyondTheSample(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
-	const sql, rounded, gaps, twice = "@nulls(sql)\n", "would lose digits", "has missing values", "two keys for column"
+	const reject, rounded, gaps, twice = "@nulls(reject)\n", "would lose digits", "has missing values", "two keys for column"
 	for _, tc := range []struct {
 		name, above, suffix, sampled, late string
 		row, rejected, note                string
@@ -49,12 +49,12 @@ func TestValuesBeyondTheSample(t *testing.T) {
 		{"one beside a float", "", "csv", "x;y\n5;0.5\n", "x;y\n1.000;1\n", `{"x":1,"y":1}`, "", ""},
 		{"a fraction of a second", "", "csv", "x\n2024-01-31 10:00:00\n", "x\n2024-01-31 10:00:00.25\n", `{"x":"2024-01-31 10:00:00.25"}`, "", ""},
 		{"a time among dates", "", "csv", "x\n2024-01-31\n", "x\n2024-01-31 10:00:00\n", "", "not a time", ""},
-		{"a null among texts", "", "jsonl", `{"x":"a"}`, `{"x":null}`, `{"x":""}`, "", gaps},
-		{"an empty field among texts", "", "csv", "x,y\n1,a\n", "x,y\n1,\n", `{"x":1,"y":""}`, "", gaps},
-		{"a bad record is no gap", "", "csv", "x,y\n1,a\n", "x,y\nb,a\n", "", "not an integer", ""},
-		{"a null among numbers", "", "jsonl", `{"x":1}`, `{"x":null}`, "", "missing", ""},
-		{"nulls as in SQL", sql, "jsonl", `{"x":1,"y":"a"}`, `{"x":null}`, `{"x":null,"y":null}`, "", `key "y" not found`},
-		{"empty fields as in SQL", sql, "csv", "x,y,z\n1,a,b\n", "x,y,z\n,,b\n", `{"x":null,"y":null,"z":"b"}`, "", ""},
+		{"a null among texts", reject, "jsonl", `{"x":"a"}`, `{"x":null}`, `{"x":""}`, "", gaps},
+		{"an empty field among texts", reject, "csv", "x,y\n1,a\n", "x,y\n1,\n", `{"x":1,"y":""}`, "", gaps},
+		{"a bad record is no gap", reject, "csv", "x,y\n1,a\n", "x,y\nb,a\n", "", "not an integer", ""},
+		{"a null among numbers", reject, "jsonl", `{"x":1}`, `{"x":null}`, "", "missing", ""},
+		{"nulls as in SQL", "", "jsonl", `{"x":1,"y":"a"}`, `{"x":null}`, `{"x":null,"y":null}`, "", `key "y" not found`},
+		{"empty fields as in SQL", "", "csv", "x,y,z\n1,a,b\n", "x,y,z\n,,b\n", `{"x":null,"y":null,"z":"b"}`, "", ""},
 		{"a second spelling behind the name", "", "jsonl", `{"a_b":1}`, `{"a_b":2}` + strings.Repeat("\n{\"a_b\":2}", 200) + "\n" + `{"a_b":3,"A_B":4}`, `{"a_b":3}`, "", twice},
 		{"and before it", "", "jsonl", `{"a_b":1}`, `{"a_b":2}` + strings.Repeat("\n{\"a_b\":2}", 200) + "\n" + `{"A_B":4,"a_b":3}`, `{"a_b":3}`, "", twice},
 		{"another way to write words", "", "jsonl", `{"a_b":1}`, `{"a_b":3,"aB":4}`, `{"a_b":3}`, "", `column "aB" is ignored`},

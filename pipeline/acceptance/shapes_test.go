@@ -15,7 +15,7 @@ func TestOneShapeInAllRows(t *testing.T) {
 	late := "<r>" + strings.Repeat("<p><t>a</t></p>", 80_000) + "<p><t>b</t><t>c</t></p></r>"
 	checkAll(t, []fileCase{
 		{"one element", "in.xml", orders, "", steps(`"explode", field=item`, `"derive", sku="item.sku"`, `"select", fields=[id, sku]`), `{"id":1,"sku":"A"} {"id":1,"sku":"B"} {"id":2,"sku":"C"}`, ""},
-		{"count and index", "in.xml", orders, "", steps(`"derive", n="count(item)", sku="item[0].sku"`, `"select", fields=[n, sku]`), `{"n":2,"sku":"A"} {"n":1,"sku":"C"} {"n":null,"sku":null}`, "as_written="},
+		{"count and index", "in.xml", orders, "", steps(`"derive", n="count(item)", sku="item[0].sku"`, `"select", fields=[n, sku]`), `{"n":2,"sku":"A"} {"n":1,"sku":"C"} {"n":null,"sku":null}`, ""},
 		{"a member of a list", "in.xml", orders, "", steps(`"derive", sku="item.sku"`, `"select", fields=[sku]`), `{"sku":null} {"sku":"C"} {"sku":null}`, "item is a list"},
 		{"a member of a list further down", "in.xml", `<r><p><a><t n="x"/><t n="y"/></a></p><p><a><t n="z"/></a></p></r>`, "", steps(`"derive", a="a.t.n"`), `{"a":null} {"a":"z"}`, "a.t is a list"},
 		{"JSON: null elements", "in.jsonl", `{"l":[9,null,10]}`, "", steps(`"explode", field=l`, `"aggregate", key=[], n="count(l)", sum="sum(float(l))", rows="count()"`), `{"n":2,"sum":19,"rows":3}`, ""},
@@ -23,7 +23,7 @@ func TestOneShapeInAllRows(t *testing.T) {
 		{"JSON: sorted", "in.jsonl", `{"l":[9,null,10]}`, "", steps(`"explode", field=l`, `"sort", by=[l]`), `{"l":10} {"l":9} {"l":null}`, "compares it as text"},
 		{"JSON: parts that are added", "in.jsonl", `{"s":{"a":9,"b":10}}`, "", steps(`"derive", s="s.a + s.b"`), `{"s":"910"}`, "+ concatenates them"},
 		{"JSON: a list further down", "in.jsonl", `{"s":{"l":[1]}}`, "", steps(`"derive", s="s.l"`, `"explode", field=s`), "", "json("},
-		{"further down", "in.xml", `<r><p><l><t>a</t><t>b</t></l></p><p><l><t>c</t></l></p></r>`, "", nil, `{"l":{"t":["a","b"]}} {"l":{"t":["c"]}}`, "as_written="},
+		{"further down", "in.xml", `<r><p><l><t>a</t><t>b</t></l></p><p><l><t>c</t></l></p></r>`, "", nil, `{"l":{"t":["a","b"]}} {"l":{"t":["c"]}}`, ""},
 		{"beyond the first MiB", "in.xml", late, "", steps(`"explode", field=t`, `"aggregate", key=[t], n="count()"`), `{"t":"a","n":80000} {"t":"b","n":1} {"t":"c","n":1}`, ""},
 		{"a value that is an object elsewhere", "in.xml", `<r><p><c><city>Oslo</city></c></p><p><c><city l="it">Rome</city></c></p></r>`, "", steps(`"derive", c="c.city == 'Oslo'"`), `{"c":true} {"c":false}`, "append .text"},
 		{"a value that repeats elsewhere", "in.xml", `<r><p><c><tel>a</tel></c></p><p><c><tel>b</tel><tel>c</tel></c></p></r>`, "", steps(`"derive", c="c.tel == 'a'"`), `{"c":true} {"c":false}`, "select one element with [0]"},
@@ -32,13 +32,13 @@ func TestOneShapeInAllRows(t *testing.T) {
 		{"JSON: only objects", "in.jsonl", `{"m":{"a":1,"b":2}}`, "", steps(`"explode", field=m`), `{"m":{"a":1,"b":2}}`, "derive values(m)"},
 		{"JSON: their values", "in.jsonl", `{"m":{"a":1,"b":2}}`, "", steps(`"derive", m="values(m)"`, `"explode", field=m`), `{"m":1} {"m":2}`, ""},
 		{"lists=", "in.xml", `<r><p><t>a</t></p><p><t>b</t></p></r>`, ", lists=[t]", nil, `{"t":["a"]} {"t":["b"]}`, ""},
-		{"an optional attribute", "in.xml", `<r><p><v of="m">9</v></p><p><v>2</v></p><p><v/></p></r>`, "", nil, `{"v":{"of":"m","text":9}} {"v":{"text":2}} {"v":null}`, "as_written="},
-		{"in a list", "in.xml", `<r><p><v of="m">9</v><v>1</v></p><p><v>2</v></p></r>`, "", nil, `{"v":[{"of":"m","text":9},{"text":1}]} {"v":[{"text":2}]}`, "as_written="},
-		{"namespaces", "in.xml", `<r xmlns:a="u"><p><a:link h="x"/><link>y</link><a:id>1</a:id></p><p><link>z</link></p></r>`, "", nil, `{"a:link":{"h":"x"},"link":"y","id":1} {"a:link":null,"link":"z","id":null}`, "as_written="},
-		{"attributes of two namespaces", "in.xml", `<r xmlns:x="u"><p id="1" x:id="a"/><p x:id="b"/></r>`, "", nil, `{"id":1,"x:id":"a"} {"id":null,"x:id":"b"}`, "as_written="},
+		{"an optional attribute", "in.xml", `<r><p><v of="m">9</v></p><p><v>2</v></p><p><v/></p></r>`, "", nil, `{"v":{"of":"m","text":9}} {"v":{"text":2}} {"v":null}`, ""},
+		{"in a list", "in.xml", `<r><p><v of="m">9</v><v>1</v></p><p><v>2</v></p></r>`, "", nil, `{"v":[{"of":"m","text":9},{"text":1}]} {"v":[{"text":2}]}`, ""},
+		{"namespaces", "in.xml", `<r xmlns:a="u"><p><a:link h="x"/><link>y</link><a:id>1</a:id></p><p><link>z</link></p></r>`, "", nil, `{"a:link":{"h":"x"},"link":"y","id":1} {"a:link":null,"link":"z","id":null}`, ""},
+		{"attributes of two namespaces", "in.xml", `<r xmlns:x="u"><p id="1" x:id="a"/><p x:id="b"/></r>`, "", nil, `{"id":1,"x:id":"a"} {"id":null,"x:id":"b"}`, ""},
 		{
 			"marked text", "in.xml", `<r><p><t>Turn <b>it <i>left</i></b>, now</t></p><p><t><b>Stop</b></t></p><p><t>Done</t></p></r>`, "", steps(`"derive", t="t.text"`),
-			`{"t":"Turn it left, now"} {"t":"Stop"} {"t":"Done"}`, "as_written=",
+			`{"t":"Turn it left, now"} {"t":"Stop"} {"t":"Done"}`, "",
 		},
 		{
 			"parents", "in.xml", orders, ", element=item, parents=true", steps(`"filter", where="sku != 'B'"`),

@@ -13,7 +13,8 @@ func TestContractsOfMembers(t *testing.T) {
 		contract, result string
 		want             []string
 	}{
-		"object": {person, "[{'a': 1}, {'a': 1.5}, {}]", []string{`1,"{""a"":1}`, `x.a breaks the rule \"type`, `x.a breaks the rule \"required`}},
+		"object":     {person, "[{'a': 1}, None, {}]", []string{`1,"{""a"":1`, `x.a breaks the rule \"required`}},
+		"wrong type": {person, "[{'a': 1}, {'a': 1.5}, {}]", []string{"has type double instead of int64"}},
 		"list of structs": {
 			"logicalType: array, items: {" + person + "}", "pa.array([[{'a': 1, 's': 's'}], None, [None, {'a': 1, 's': 't'}]])",
 			[]string{`1,"[{`, "\n2,\n", `x[1].s breaks the rule \"pattern`},
@@ -35,8 +36,8 @@ func TestContractsOfMembers(t *testing.T) {
 	t.Run("query", func(t *testing.T) {
 		f := newFolder(t)
 		f.writeContract("{name: x, " + person + "}")
-		f.writeStep("return [{'s': 'so', 'a': 1}, {'a': 1, 'more': 2}, None]")
-		f.expect(pipelineOf(pythonStep("")+"\n\n@step(\"sql\")\n\"\"\"\nSELECT x.s, x.a + 1 AS b FROM f\n\"\"\""), "so,2\n", `rule \"properties`)
+		f.writeStep("return [{'s': 'so', 'a': 1}, {'s': 't', 'a': 1}, None]")
+		f.expect(pipelineOf(pythonStep("")+"\n\n@step(\"sql\")\n\"\"\"\nSELECT x.s, x.a + 1 AS b FROM f\n\"\"\""), "so,2\n", `rule \"pattern`)
 	})
 	t.Run("mask", func(t *testing.T) {
 		f := newFolder(t)

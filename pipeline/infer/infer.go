@@ -55,16 +55,15 @@ type Table struct {
 	// Categories is described at format.Table.
 	Categories map[string][]string
 
-	base             string          // the format that is actually parsed; it differs from Format if the files are converted
-	rowsFile         int             // index of the file that Rows came from
-	rejected         int             // number of rows that a run would reject
-	firstRejectErr   error           // error of the first rejected row
-	valueless        map[string]bool // columns without any value
-	codes            map[string]bool // columns with digit strings that are not numbers, such as 01234
-	longIntegers     map[string]bool // columns with an integer that a float cannot represent exactly
-	keepsSpansAsText bool
-	hasSchema        bool                  // the file declares its column types
-	separators       map[string]separators // by column: the decimal and thousands separators of its numbers
+	base           string                // the format that is actually parsed; it differs from Format if the files are converted
+	rowsFile       int                   // index of the file that Rows came from
+	rejected       int                   // number of rows that a run would reject
+	firstRejectErr error                 // error of the first rejected row
+	valueless      map[string]bool       // columns without any value
+	codes          map[string]bool       // columns with digit strings that are not numbers, such as 01234
+	longIntegers   map[string]bool       // columns with an integer that a float cannot represent exactly
+	hasSchema      bool                  // the file declares its column types
+	separators     map[string]separators // by column: the decimal and thousands separators of its numbers
 
 	numericText []string                   // text columns whose values all look like numbers
 	declared    map[string]bool            // columns whose nullability a connector has declared

@@ -19,7 +19,6 @@ import (
 // RotateSecrets implements ClusterService. It writes the new key to every control node's disk before the key is
 // first used. finishKeyRotations then reseals the existing secrets in the background.
 func (s *server) RotateSecrets(ctx context.Context, req *v1.RotateSecretsRequest) (*v1.RotateSecretsResponse, error) {
-	const op = "rotate secrets"
 	h := s.h
 	v, err := h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {

@@ -39,7 +39,7 @@ type Sale struct {
 // Steps returns a pipeline that applies every built-in step to the rows of Data, reading trips.jsonl and writing
 // out/*. If split is set, each step gets different resource requirements, so that it becomes a separate slice.
 func Steps(split bool) string {
-	const dsl = `@source("file://trips.jsonl") @contract("contracts.Trip")
+	const dsl = `@source("file://trips.jsonl", on_error=dlq) @contract("contracts.Trip")
 
 @step("sort", from="trips", by=["kind", "-delay", "late", "-at", "city"])@
 
