@@ -149,9 +149,10 @@ func TestWrongResultIsFoundAndShrunk(t *testing.T) {
 		}
 		return strings.HasPrefix(v.difference, "row 0 differs")
 	}
+	steps := func(x *trial) int { return strings.Count(x.pipeline(), "@step(") }
 	for seed := range uint64(1000) {
-		if original := newTrial(seed, &shrinkState{}); len(original.blocks) > 4 && differs(original) {
-			if small := shrink(seed, differs); len(small.blocks) >= len(original.blocks) || !differs(small) {
+		if original := newTrial(seed, &shrinkState{}); steps(original) > 1 && differs(original) {
+			if small := shrink(seed, differs); steps(small) >= steps(original) || !differs(small) {
 				t.Errorf("original pipeline:\n%s\nshrunk pipeline (want a smaller trial that still differs):\n%s", original.pipeline(), small.pipeline())
 			}
 			return

@@ -20,7 +20,8 @@ func newRuleTrial(seed uint64) *trial {
 	t := &trial{files: map[string]string{}, mode: pick(d, modes()...)}
 	if !d.oneIn(4) {
 		t.sqlNulls = true
-		t.blocks = []string{"@nulls(sql)\nScenario: trial"}
+	} else {
+		t.blocks = []string{"@nulls(reject)\nScenario: trial"}
 	}
 	s := t.source(d.fork(), "main", nil, d.oneIn(8))
 	for i, d := range d.parts(2, 4) {

@@ -147,7 +147,7 @@ func (t *trial) source(d partRand, name string, keyColumns []column, large bool)
 	rows := fmt.Sprintf("%s FROM range(%d) r(i)", list(values), s.rows)
 	t.inputs = append(t.inputs, fmt.Sprintf("COPY (SELECT %s) TO '%s.%s' (%s)", rows, name, format, list(options)))
 	t.table(name, "SELECT _order, %s FROM (SELECT i::HUGEINT AS _order, %s)", list(casts), rows)
-	block := fmt.Sprintf(`@source("file://%s.%s")`, name, format)
+	block := fmt.Sprintf(`@source("file://%s.%s", %s)`, name, format, toDeadLetters)
 	if format != "parquet" {
 		t.files[name+".odcs.yaml"] = contract
 		block += fmt.Sprintf(` @contract("%s.odcs.yaml")`, name)

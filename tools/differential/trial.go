@@ -128,8 +128,14 @@ func newTrial(seed uint64, c *shrinkState) *trial {
 	return t
 }
 
+// toDeadLetters lets a trial compare the rejected rows of a block whose rows exclude others. By default they fail the run.
+const toDeadLetters = "on_error=dlq"
+
 // step adds a step to the pipeline.
 func (t *trial) step(kind, name, from string, args ...string) {
+	if !slices.Contains(args, "on_error=skip") {
+		args = append(slices.Clone(args), toDeadLetters)
+	}
 	t.blocks = append(t.blocks, fmt.Sprintf("@step(%s)", list(append([]string{`"` + kind + `"`, "name=" + name, "from=" + from}, args...))))
 }
 
