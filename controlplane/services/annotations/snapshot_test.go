@@ -17,6 +17,10 @@ import (
 // their masks, does not change during the run, and is erased afterwards.
 func (a *annotator) checkSnapshot() {
 	a.T.Helper()
+	// The worker of commitRun would end the run at once.
+	if _, err := v1.NewNodeServiceClient(a.Operator()).Drain(a.Context(), &v1.DrainNodeRequest{Name: "w1", Reason: "its work is done"}); err != nil {
+		a.T.Fatal(err)
+	}
 	release := make(chan struct{})
 	agent := a.Worker("w2", inprocess.NewLiveSet())
 	agent.Work = inprocess.BlockUntil(release, inprocess.Success(nil))
