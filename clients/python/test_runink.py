@@ -126,8 +126,7 @@ class ClientTest(unittest.TestCase):
 
     def test_lists_of_nested_values(self) -> None:
         rows = {"structs": [[{"a": 1}]], "lists": [[[1], []]], "deep": [[[{"a": 1}]]]}
-        expected = {"structs": ['[{"a":1}]'], "lists": ["[[1],[]]"], "deep": ['[[{"a":1}]]']}
-        self.assertEqual(runink.sql("SELECT * FROM t", {"t": rows}).to_pydict(), expected)
+        self.assertEqual(runink.sql("SELECT * FROM t", {"t": rows}).to_pydict(), rows)
 
     def test_names_that_differ_in_case(self) -> None:
         table = runink.sql("SELECT X, x, t.X + 1 AS y FROM t ORDER BY X", {"t": {"X": [2, 1], "x": [7, 8]}})

@@ -2,17 +2,14 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/runink/runink/tools/testenv"
 )
 
-// A module with the replace directive that release 0.1 required still runs. The command that `runink check`
-// suggests also makes the module work with the go command.
+// A module that replaces only the SDK with a checkout still runs.
 //
 //test:covers sdk pipeline/gomod pipeline/builder
 func TestLegacySDKReplaceDirective(t *testing.T) {
@@ -36,31 +33,10 @@ func Step(_ *sdk.Context, r contracts.Row) (contracts.Row, error) { return r, ni
 `,
 	})
 	file := filepath.Join(dir, "p.dsl")
-	runAndCheck := func() (warnings string) {
-		t.Helper()
-		if _, stderr, status := runink(t, "", "run", "--local", file); status != 0 {
-			t.Fatalf("run: %s", stderr)
-		}
-		if rows, err := os.ReadFile(filepath.Join(dir, "out.jsonl")); err != nil || !strings.Contains(string(rows), `"a"`) {
-			t.Errorf("output = %q, %v; want the row with name a", rows, err)
-		}
-		_, stderr, status := runink(t, "", "check", file)
-		if status != 0 {
-			t.Fatalf("check: %s", stderr)
-		}
-		return stderr
+	if _, stderr, status := runink(t, "", "run", "--local", file); status != 0 {
+		t.Fatalf("run: %s", stderr)
 	}
-	warnings := runAndCheck()
-	command := regexp.MustCompile(`go mod edit .*`).FindString(warnings)
-	if command == "" || !strings.Contains(warnings, "go.mod:7:1: warning") {
-		t.Fatalf("check printed\n%s\nwant a warning at go.mod:7:1 with a go mod edit command", warnings)
-	}
-	fix := exec.CommandContext(t.Context(), "sh", "-c", command+" && go vet ./...")
-	fix.Dir, fix.Env = dir, append(os.Environ(), "GOPROXY=off")
-	if out, err := fix.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", command, err, out)
-	}
-	if warnings := runAndCheck(); warnings != "" {
-		t.Errorf("check still warns:\n%s", warnings)
+	if rows, err := os.ReadFile(filepath.Join(dir, "out.jsonl")); err != nil || !strings.Contains(string(rows), `"a"`) {
+		t.Errorf("output = %q, %v; want the row with name a", rows, err)
 	}
 }

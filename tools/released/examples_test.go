@@ -33,7 +33,11 @@ func TestExamplesOfThePreviousRelease(t *testing.T) {
 		}
 		return string(out)
 	}
+	if err := os.MkdirAll(filepath.Join(examples, "documents/build/site-packages/pypdf-6.0.dist-info"), 0o755); err != nil {
+		t.Fatal(err)
+	}
 	for name, text := range map[string]string{ // the files that the examples' users produce first
+		"documents/build/site-packages/pypdf-6.0.dist-info/METADATA": "Name: pypdf\nVersion: 6.0\n",
 		"gpu-site/model.json":   "{}",
 		"accounting/jobs.jsonl": `{"account":"a","user":"u","elapsed_seconds":3600,"cpus":2,"user_cpu_seconds":1800,"system_cpu_seconds":0}`,
 	} {
