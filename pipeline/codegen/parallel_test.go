@@ -50,6 +50,7 @@ func Place(s contracts.Sale, shop contracts.Shop) (contracts.Placed, error) {
 }
 `
 
+// Tasks cannot divide a pipeline with an unconnected part, so @parallel makes copies of slices.
 const salePipeline = `@source("file://shops.jsonl") @contract("contracts.Shop")
 
 @source("file://sales.jsonl") @contract("contracts.Sale")
@@ -61,6 +62,10 @@ const salePipeline = `@source("file://shops.jsonl") @contract("contracts.Shop")
 @sink("file://out/placed.csv")
 
 @dlq("file://out/bad.jsonl")
+
+@source("file://shops.jsonl", name=idle, on_error=fail)
+
+@discard("unconnected", from=idle)
 `
 
 //test:covers pipeline/engine pipeline/local pipeline/gostep
@@ -98,8 +103,8 @@ func TestGoStepsInSeveralSlices(t *testing.T) {
 	files := readOutputs(t, module)
 	got := slices.Sorted(strings.Lines(files["placed.csv"]))
 	slices.Sort(want)
-	if len(p.Slices) != 7 || !slices.Equal(got, want) {
-		t.Errorf("got %d slices and %d rows, want 7 slices and the %d expected rows", len(p.Slices), len(got), len(want))
+	if len(p.Slices) != 8 || !slices.Equal(got, want) {
+		t.Errorf("got %d slices and %d rows, want 8 slices and the %d expected rows", len(p.Slices), len(got), len(want))
 	}
 	if n := strings.Count(files["bad.jsonl"], `"original":"{\"n\":`); n != rejected {
 		t.Errorf("%d dead letters include their original record, want %d", n, rejected)
