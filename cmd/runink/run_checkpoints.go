@@ -19,7 +19,8 @@ import (
 
 // checkpointStore holds the checkpoint that a run would resume from.
 type checkpointStore interface {
-	// last returns the checkpoint's number, or 0 if there is none, and its plan, or nil if that is not stored.
+	// last returns the number and the plan of the latest checkpoint. The number is 0 without a checkpoint, and the
+	// plan is nil if the checkpoint does not store it.
 	last(ctx context.Context, code *compile.Code) (uint64, *plan.Plan, error)
 	// changes compares the checkpoint with the layout of p. Without a checkpoint, all state is new.
 	changes(ctx context.Context, p *plan.Plan, l checkpoint.Layout) ([]checkpoint.Change, error)

@@ -80,6 +80,9 @@ func TestLanguageVersionsOnTheCommandLine(t *testing.T) {
 			t.Errorf("%q: got %q, %q and status %d; want %q", tt.args, stdout, stderr, status, tt.want)
 		}
 	}
+	if _, err := runCommand(t, query("--language=0.4")...); !strings.Contains(errs.HintOf(err), `read "Upgrade steps" in CHANGELOG.md`) {
+		t.Errorf("got %v with the hint %q, want the upgrade step", err, errs.HintOf(err))
+	}
 }
 
 func TestSQLKeepsValuesOrSaysWhyNot(t *testing.T) {

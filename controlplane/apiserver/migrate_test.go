@@ -71,7 +71,7 @@ func TestMigrationWaitsForAllControlNodes(t *testing.T) {
 		}
 		c.Eventually("a snapshot on "+n.Name, func() error {
 			if snapshots, err := os.ReadDir(filepath.Join(n.Options.BarnDir, "snapshots")); len(snapshots) == 0 {
-				return errors.Join(errors.New("there is none"), err)
+				return errors.Join(errors.New("no snapshot exists"), err)
 			}
 			return nil
 		})

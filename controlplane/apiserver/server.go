@@ -240,7 +240,7 @@ type server struct {
 	address           *address.Manager
 	membership        pki.Member
 
-	migrationWait atomic.Pointer[string] // what the migration of old state is waiting for; nil if there is none
+	migrationWait atomic.Pointer[string] // what the migration of old state is waiting for; nil unless it is running
 }
 
 // status reports this replica's status to the console. details holds additional key-value pairs.

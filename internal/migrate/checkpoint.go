@@ -15,7 +15,7 @@ import (
 // Releases up to 0.5 stored no plan with a checkpoint. If the current compiler cannot resume from such a checkpoint, release 0.5
 // must compile the pipeline once more, and the checkpoint adopts that plan.
 //
-// We rejected matching the state to a new plan by position. A checkpoint of release 0.4 has no digest of its source, and an
+// State cannot be matched to a new plan by position. A checkpoint of release 0.4 has no digest of its source, and an
 // incremental step has the same position and types for sum(a) as for sum(b). Nor do equal types prove that two compilers
 // give a stored value the same meaning.
 

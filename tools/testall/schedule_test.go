@@ -17,7 +17,7 @@ func TestBudget(t *testing.T) {
 	for name, tt := range map[string]struct {
 		spent    time.Duration
 		slowness float64
-		slowTask string // never ends
+		slowTask string // runs until it is cancelled
 		broken   bool   // make fails
 		want     string // what was started
 		omitted  string
