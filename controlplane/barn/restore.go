@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 
 	"github.com/runink/runink/internal/errs"
@@ -50,6 +51,11 @@ func (b *Barn) proposeRestoreStep(ctx context.Context, kind string, payload []by
 		return 0, err
 	}
 	r, err := b.propose(ctx, &c, data)
+	if errors.Is(err, ErrUnknownOutcome) && kind != cmdRestoreCommit {
+		// Only the last step changes what readers see, so the outcome of the restore is known.
+		return 0, errs.E(errs.Unavailable, "stage backup", "a majority of the replicas did not confirm the restore").
+			WithHint("try again; nothing was restored")
+	}
 	return r.Index, err
 }
 
