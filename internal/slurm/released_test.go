@@ -23,8 +23,7 @@ func TestSubmissionsOfThePreviousRelease(t *testing.T) {
 			continue
 		}
 		accepted++
-		// --requeue now overrides a setting that the previous release lacks.
-		if got := strings.ReplaceAll(replay(t, a, want), `,"requeue":true`, ""); notices.ReplaceAllString(got, "") != notices.ReplaceAllString(want, "") {
+		if got := replay(t, a, want); notices.ReplaceAllString(got, "") != notices.ReplaceAllString(want, "") {
 			t.Errorf("got:\n%s\nwant:\n%s", got, want)
 		}
 	}
