@@ -45,7 +45,7 @@ type AnnotationServiceClient interface {
 	// GetStore returns where annotations are stored.
 	GetStore(ctx context.Context, in *GetAnnotationStoreRequest, opts ...grpc.CallOption) (*AnnotationStore, error)
 	// Snapshot returns the blob that a run reads as the table system.annotations. The first call for a run creates it.
-	// The calling node must have a slice with such a source. It requires state version 5.
+	// The calling node must have a slice with such a source.
 	Snapshot(ctx context.Context, in *AnnotationSnapshotRequest, opts ...grpc.CallOption) (*AnnotationSnapshot, error)
 }
 
@@ -135,7 +135,7 @@ type AnnotationServiceServer interface {
 	// GetStore returns where annotations are stored.
 	GetStore(context.Context, *GetAnnotationStoreRequest) (*AnnotationStore, error)
 	// Snapshot returns the blob that a run reads as the table system.annotations. The first call for a run creates it.
-	// The calling node must have a slice with such a source. It requires state version 5.
+	// The calling node must have a slice with such a source.
 	Snapshot(context.Context, *AnnotationSnapshotRequest) (*AnnotationSnapshot, error)
 	mustEmbedUnimplementedAnnotationServiceServer()
 }

@@ -32,7 +32,7 @@ type ConfigurationServiceClient interface {
 	// Export returns the configuration. Secrets are replaced by their names.
 	Export(ctx context.Context, in *ExportConfigurationRequest, opts ...grpc.CallOption) (*Configuration, error)
 	// Apply makes the cluster agree with a configuration, in one log entry. It writes nothing if any part is rejected,
-	// or if the cluster already agrees. It requires state version 5.
+	// or if the cluster already agrees.
 	Apply(ctx context.Context, in *ApplyConfigurationRequest, opts ...grpc.CallOption) (*ApplyConfigurationResponse, error)
 }
 
@@ -73,7 +73,7 @@ type ConfigurationServiceServer interface {
 	// Export returns the configuration. Secrets are replaced by their names.
 	Export(context.Context, *ExportConfigurationRequest) (*Configuration, error)
 	// Apply makes the cluster agree with a configuration, in one log entry. It writes nothing if any part is rejected,
-	// or if the cluster already agrees. It requires state version 5.
+	// or if the cluster already agrees.
 	Apply(context.Context, *ApplyConfigurationRequest) (*ApplyConfigurationResponse, error)
 	mustEmbedUnimplementedConfigurationServiceServer()
 }

@@ -42,7 +42,7 @@ type DiagnosisServiceClient interface {
 	// GetSupport returns an archive of the node's logs and settings. It contains no secrets.
 	GetSupport(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*SupportArchive, error)
 	// Reseal allows a node to unlock its encrypted disk on the next boot even though the firmware measurements have
-	// changed, and then to seal the disk key again. It requires state version 4.
+	// changed, and then to seal the disk key again.
 	Reseal(ctx context.Context, in *ResealRequest, opts ...grpc.CallOption) (*ResealAnnouncement, error)
 	// GetOwnReport returns a report on the called control node itself. The leader calls it.
 	GetOwnReport(ctx context.Context, in *OwnReportRequest, opts ...grpc.CallOption) (*OwnReport, error)
@@ -131,7 +131,7 @@ type DiagnosisServiceServer interface {
 	// GetSupport returns an archive of the node's logs and settings. It contains no secrets.
 	GetSupport(context.Context, *DiagnoseRequest) (*SupportArchive, error)
 	// Reseal allows a node to unlock its encrypted disk on the next boot even though the firmware measurements have
-	// changed, and then to seal the disk key again. It requires state version 4.
+	// changed, and then to seal the disk key again.
 	Reseal(context.Context, *ResealRequest) (*ResealAnnouncement, error)
 	// GetOwnReport returns a report on the called control node itself. The leader calls it.
 	GetOwnReport(context.Context, *OwnReportRequest) (*OwnReport, error)

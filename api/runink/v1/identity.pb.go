@@ -1321,7 +1321,7 @@ type CreateKeyRequest struct {
 	// The key's role. It is not needed for a service account's key, which has the account's role.
 	Role string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"` // human-readable name
-	// 0 means 30 days. From state version 5 on, a netboot key is then valid until it is revoked.
+	// 0 means 30 days. A netboot key is then valid until it is revoked.
 	TtlSeconds    int64  `protobuf:"varint,5,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`
 	Account       string `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"` // service account that will own the key; if empty, the key is its own principal
 	unknownFields protoimpl.UnknownFields

@@ -358,8 +358,7 @@ type IdentityServiceClient interface {
 	CreateKey(ctx context.Context, in *CreateKeyRequest, opts ...grpc.CallOption) (*CreateKeyResponse, error)
 	// ListKeys lists API keys, without their secrets.
 	ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error)
-	// RenewKey gives an API key a new expiry time, even if it has expired. Its secret stays the same. It requires
-	// state version 5.
+	// RenewKey gives an API key a new expiry time, even if it has expired. Its secret stays the same.
 	RenewKey(ctx context.Context, in *RenewKeyRequest, opts ...grpc.CallOption) (*Key, error)
 	// RevokeKey permanently revokes an API key.
 	RevokeKey(ctx context.Context, in *RevokeKeyRequest, opts ...grpc.CallOption) (*RevokeKeyResponse, error)
@@ -497,8 +496,7 @@ type IdentityServiceServer interface {
 	CreateKey(context.Context, *CreateKeyRequest) (*CreateKeyResponse, error)
 	// ListKeys lists API keys, without their secrets.
 	ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error)
-	// RenewKey gives an API key a new expiry time, even if it has expired. Its secret stays the same. It requires
-	// state version 5.
+	// RenewKey gives an API key a new expiry time, even if it has expired. Its secret stays the same.
 	RenewKey(context.Context, *RenewKeyRequest) (*Key, error)
 	// RevokeKey permanently revokes an API key.
 	RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error)

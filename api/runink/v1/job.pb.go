@@ -731,7 +731,7 @@ type SubmitJobResponse struct {
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                             // ID of the job or array; 0 for a dry run
 	Notice        string                 `protobuf:"bytes,2,opt,name=notice,proto3" json:"notice,omitempty"`                                      // warning for the user about anything that the job requested but does not get
 	SwitchesApply bool                   `protobuf:"varint,10,opt,name=switches_apply,json=switchesApply,proto3" json:"switches_apply,omitempty"` // the job has JobSpec.switches, and the cluster supports it
-	StateVersion  uint32                 `protobuf:"varint,3,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"`     // the cluster's state version, for a dry run; 0 from releases before version 4
+	StateVersion  uint32                 `protobuf:"varint,3,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"`     // the cluster's state version, for a dry run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

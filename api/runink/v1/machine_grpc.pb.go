@@ -64,8 +64,7 @@ type MachineServiceClient interface {
 	Attest(ctx context.Context, in *AttestRequest, opts ...grpc.CallOption) (*AttestResponse, error)
 	// AllowProgram allows machines that booted the given program to join by attestation.
 	AllowProgram(ctx context.Context, in *AllowProgramRequest, opts ...grpc.CallOption) (*BootProgram, error)
-	// ForbidProgram reverses AllowProgram. Nodes that have already joined are not affected. Revoking a program
-	// requires state version 4.
+	// ForbidProgram reverses AllowProgram. Nodes that have already joined are not affected.
 	ForbidProgram(ctx context.Context, in *ForbidProgramRequest, opts ...grpc.CallOption) (*BootProgram, error)
 }
 
@@ -219,8 +218,7 @@ type MachineServiceServer interface {
 	Attest(context.Context, *AttestRequest) (*AttestResponse, error)
 	// AllowProgram allows machines that booted the given program to join by attestation.
 	AllowProgram(context.Context, *AllowProgramRequest) (*BootProgram, error)
-	// ForbidProgram reverses AllowProgram. Nodes that have already joined are not affected. Revoking a program
-	// requires state version 4.
+	// ForbidProgram reverses AllowProgram. Nodes that have already joined are not affected.
 	ForbidProgram(context.Context, *ForbidProgramRequest) (*BootProgram, error)
 	mustEmbedUnimplementedMachineServiceServer()
 }

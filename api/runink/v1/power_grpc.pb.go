@@ -31,8 +31,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// PowerService controls the power of machines through their baseboard management controllers (BMCs). It requires
-// state version 3.
+// PowerService controls the power of machines through their baseboard management controllers (BMCs).
 type PowerServiceClient interface {
 	// PutBMC records the BMC of a node. The node does not have to have joined yet. Nothing is changed if the BMC does
 	// not respond.
@@ -48,7 +47,7 @@ type PowerServiceClient interface {
 	// GetFirmware reads a machine's boot order and Secure Boot state through Redfish.
 	GetFirmware(ctx context.Context, in *GetFirmwareRequest, opts ...grpc.CallOption) (*Firmware, error)
 	// SetFirmware changes these settings for all later boots. It fails unless the BMC then reports the new settings,
-	// and a failure does not undo earlier changes. It requires state version 4.
+	// and a failure does not undo earlier changes.
 	SetFirmware(ctx context.Context, in *SetFirmwareRequest, opts ...grpc.CallOption) (*SetFirmwareResponse, error)
 }
 
@@ -124,8 +123,7 @@ func (c *powerServiceClient) SetFirmware(ctx context.Context, in *SetFirmwareReq
 // All implementations must embed UnimplementedPowerServiceServer
 // for forward compatibility.
 //
-// PowerService controls the power of machines through their baseboard management controllers (BMCs). It requires
-// state version 3.
+// PowerService controls the power of machines through their baseboard management controllers (BMCs).
 type PowerServiceServer interface {
 	// PutBMC records the BMC of a node. The node does not have to have joined yet. Nothing is changed if the BMC does
 	// not respond.
@@ -141,7 +139,7 @@ type PowerServiceServer interface {
 	// GetFirmware reads a machine's boot order and Secure Boot state through Redfish.
 	GetFirmware(context.Context, *GetFirmwareRequest) (*Firmware, error)
 	// SetFirmware changes these settings for all later boots. It fails unless the BMC then reports the new settings,
-	// and a failure does not undo earlier changes. It requires state version 4.
+	// and a failure does not undo earlier changes.
 	SetFirmware(context.Context, *SetFirmwareRequest) (*SetFirmwareResponse, error)
 	mustEmbedUnimplementedPowerServiceServer()
 }

@@ -29,7 +29,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// QueryService gives managed tables to a program that runs a query itself, such as `runink sql --listen`. It requires state version 5.
+// QueryService gives managed tables to a program that runs a query itself, such as `runink sql --listen`.
 type QueryServiceClient interface {
 	// Describe lists the tables of a herd with their columns.
 	Describe(ctx context.Context, in *DescribeTablesRequest, opts ...grpc.CallOption) (*DescribeTablesResponse, error)
@@ -103,7 +103,7 @@ func (c *queryServiceClient) Log(ctx context.Context, in *QueryLogRequest, opts 
 // All implementations must embed UnimplementedQueryServiceServer
 // for forward compatibility.
 //
-// QueryService gives managed tables to a program that runs a query itself, such as `runink sql --listen`. It requires state version 5.
+// QueryService gives managed tables to a program that runs a query itself, such as `runink sql --listen`.
 type QueryServiceServer interface {
 	// Describe lists the tables of a herd with their columns.
 	Describe(context.Context, *DescribeTablesRequest) (*DescribeTablesResponse, error)

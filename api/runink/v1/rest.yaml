@@ -200,6 +200,12 @@ http:
     - selector: runink.v1.ScheduleService.Backfill
       post: /v1/herds/{herd}/schedules/{name}/backfill
       body: "*"
+    - selector: runink.v1.ScheduleService.PreviewBackfill
+      post: /v1/herds/{herd}/schedules/{name}/backfill/preview
+      body: "*"
+    - selector: runink.v1.ScheduleService.StopBackfill
+      post: /v1/herds/{herd}/schedules/{name}/backfill/stop
+      body: "*"
     - selector: runink.v1.ScheduleService.ListPartitions
       get: /v1/herds/{herd}/schedules/{name}/partitions
     - selector: runink.v1.ScheduleService.GetProject

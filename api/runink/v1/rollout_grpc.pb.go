@@ -32,7 +32,6 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // RolloutService upgrades and reboots groups of nodes. The leader drains each node and restarts it when it is idle.
-// Changes require state version 5.
 type RolloutServiceClient interface {
 	// Start creates a rollout, which takes its nodes over from earlier rollouts of the same kind. If the request has the
 	// target and all remaining nodes of an unfinished rollout, that rollout continues with the new limits instead.
@@ -122,7 +121,6 @@ func (c *rolloutServiceClient) ReplaceOwnProgram(ctx context.Context, in *Replac
 // for forward compatibility.
 //
 // RolloutService upgrades and reboots groups of nodes. The leader drains each node and restarts it when it is idle.
-// Changes require state version 5.
 type RolloutServiceServer interface {
 	// Start creates a rollout, which takes its nodes over from earlier rollouts of the same kind. If the request has the
 	// target and all remaining nodes of an unfinished rollout, that rollout continues with the new limits instead.

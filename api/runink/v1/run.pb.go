@@ -1377,7 +1377,7 @@ type RunRegion struct {
 	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`      // pending, placed, running, done or failed
 	Slices        []*RunSlice            `protobuf:"bytes,4,rep,name=slices,proto3" json:"slices,omitempty"`    // slices that are placed together
 	Retries       int32                  `protobuf:"varint,5,opt,name=retries,proto3" json:"retries,omitempty"` // number of failed attempts
-	Attempt       uint64                 `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"` // like epoch, but does not count being resized, or a publisher's check of its sink; 0 from release 0.4
+	Attempt       uint64                 `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"` // like epoch, but does not count being resized, or a publisher's check of its sink
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1638,7 +1638,7 @@ type SubmitRunRequest struct {
 	Terms  *RunTerms     `protobuf:"bytes,8,opt,name=terms,proto3" json:"terms,omitempty"`   // optional
 	Stream *StreamChange `protobuf:"bytes,9,opt,name=stream,proto3" json:"stream,omitempty"` // optional, for a streaming pipeline
 	// The input that one task of a batch run reads, in bytes. 0 means 32 MiB, and the minimum is 4 KiB. A run whose
-	// input is smaller than eight tasks stays one slice. It requires state version 4.
+	// input is smaller than eight tasks stays one slice.
 	TaskBytes     int64 `protobuf:"varint,10,opt,name=task_bytes,json=taskBytes,proto3" json:"task_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1814,7 +1814,7 @@ func (x *StreamChange) GetDropState() []string {
 	return nil
 }
 
-// RunTerms holds a pipeline's settings in the queue that it shares with batch jobs. They require state version 3.
+// RunTerms holds a pipeline's settings in the queue that it shares with batch jobs.
 type RunTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Qos   string                 `protobuf:"bytes,1,opt,name=qos,proto3" json:"qos,omitempty"`    // one of the herd's QOS names; optional

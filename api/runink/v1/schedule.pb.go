@@ -726,11 +726,12 @@ type BackfillRequest struct {
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Herd      string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // herd that owns the schedule
 	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // pipeline name
-	From      string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"` // name of the first partition, or a date in it; optional with only_failed
-	To        string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`     // name of the last partition, or a date in it; optional with only_failed
+	From      string `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"` // name of the first partition, or a date in it; optional with only_failed or only_stale
+	To        string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`     // name of the last partition, or a date in it; optional with only_failed or only_stale
 	// How many runs of the pipeline may be unfinished at a time. 0 means 1.
 	Parallel      int32 `protobuf:"varint,6,opt,name=parallel,proto3" json:"parallel,omitempty"`
 	OnlyFailed    bool  `protobuf:"varint,7,opt,name=only_failed,json=onlyFailed,proto3" json:"only_failed,omitempty"` // skip the partitions whose last run has not failed
+	OnlyStale     bool  `protobuf:"varint,8,opt,name=only_stale,json=onlyStale,proto3" json:"only_stale,omitempty"`    // skip the partitions that are not stale; with only_failed, run both kinds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -814,11 +815,19 @@ func (x *BackfillRequest) GetOnlyFailed() bool {
 	return false
 }
 
+func (x *BackfillRequest) GetOnlyStale() bool {
+	if x != nil {
+		return x.OnlyStale
+	}
+	return false
+}
+
 type BackfillResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Partitions    int32                  `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"` // number of partitions that will run
-	First         string                 `protobuf:"bytes,2,opt,name=first,proto3" json:"first,omitempty"`            // name of the first of them
-	Last          string                 `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`              // name of the last of them
+	Partitions    int32                  `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`          // number of partitions that will run
+	First         string                 `protobuf:"bytes,2,opt,name=first,proto3" json:"first,omitempty"`                     // name of the first of them
+	Last          string                 `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`                       // name of the last of them
+	InOrder       bool                   `protobuf:"varint,4,opt,name=in_order,json=inOrder,proto3" json:"in_order,omitempty"` // they run one at a time and stop at a failure, because the pipeline reads its own output
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -874,6 +883,134 @@ func (x *BackfillResponse) GetLast() string {
 	return ""
 }
 
+func (x *BackfillResponse) GetInOrder() bool {
+	if x != nil {
+		return x.InOrder
+	}
+	return false
+}
+
+type StopBackfillRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd          string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // herd that owns the schedule
+	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // pipeline name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopBackfillRequest) Reset() {
+	*x = StopBackfillRequest{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopBackfillRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopBackfillRequest) ProtoMessage() {}
+
+func (x *StopBackfillRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopBackfillRequest.ProtoReflect.Descriptor instead.
+func (*StopBackfillRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *StopBackfillRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *StopBackfillRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *StopBackfillRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type StopBackfillResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Withdrawn     int32                  `protobuf:"varint,1,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"` // number of partitions that no longer run
+	Running       int32                  `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`     // number of partitions whose runs continue
+	Pending       int32                  `protobuf:"varint,3,opt,name=pending,proto3" json:"pending,omitempty"`     // number of partitions that still run, because their time has come or their inputs have changed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopBackfillResponse) Reset() {
+	*x = StopBackfillResponse{}
+	mi := &file_runink_v1_schedule_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopBackfillResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopBackfillResponse) ProtoMessage() {}
+
+func (x *StopBackfillResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_schedule_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopBackfillResponse.ProtoReflect.Descriptor instead.
+func (*StopBackfillResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *StopBackfillResponse) GetWithdrawn() int32 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
+func (x *StopBackfillResponse) GetRunning() int32 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *StopBackfillResponse) GetPending() int32 {
+	if x != nil {
+		return x.Pending
+	}
+	return 0
+}
+
 type ListSchedulePartitionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`              // herd that owns the schedule
@@ -888,7 +1025,7 @@ type ListSchedulePartitionsRequest struct {
 
 func (x *ListSchedulePartitionsRequest) Reset() {
 	*x = ListSchedulePartitionsRequest{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[11]
+	mi := &file_runink_v1_schedule_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +1037,7 @@ func (x *ListSchedulePartitionsRequest) String() string {
 func (*ListSchedulePartitionsRequest) ProtoMessage() {}
 
 func (x *ListSchedulePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[11]
+	mi := &file_runink_v1_schedule_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +1050,7 @@ func (x *ListSchedulePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListSchedulePartitionsRequest) GetHerd() string {
@@ -968,7 +1105,7 @@ type ListSchedulePartitionsResponse struct {
 
 func (x *ListSchedulePartitionsResponse) Reset() {
 	*x = ListSchedulePartitionsResponse{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[12]
+	mi := &file_runink_v1_schedule_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -980,7 +1117,7 @@ func (x *ListSchedulePartitionsResponse) String() string {
 func (*ListSchedulePartitionsResponse) ProtoMessage() {}
 
 func (x *ListSchedulePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[12]
+	mi := &file_runink_v1_schedule_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -993,7 +1130,7 @@ func (x *ListSchedulePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListSchedulePartitionsResponse) GetPartitions() []*SchedulePartition {
@@ -1012,18 +1149,19 @@ func (x *ListSchedulePartitionsResponse) GetOmitted() int32 {
 
 type SchedulePartition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`          // such as 2026-03-10
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`        // pending, running, succeeded, failed, or missing from a table that has been dropped or restored
-	Run           string                 `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`            // ID of the last run, which may have been deleted since
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`      // why the partition waits, or has failed
-	Outdated      bool                   `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"` // the last run used another version of the pipeline
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`              // such as 2026-03-10
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`            // pending, running, succeeded, failed, stale after an input file has changed, or missing from a dropped or restored table
+	Run           string                 `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`                // ID of the last run, which may have been deleted since
+	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`          // why the partition waits, or has failed
+	Outdated      bool                   `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"`     // the last run used another version of the pipeline
+	Incomplete    bool                   `protobuf:"varint,6,opt,name=incomplete,proto3" json:"incomplete,omitempty"` // it has never run, and lacks an input that nothing is about to write
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SchedulePartition) Reset() {
 	*x = SchedulePartition{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[13]
+	mi := &file_runink_v1_schedule_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1173,7 @@ func (x *SchedulePartition) String() string {
 func (*SchedulePartition) ProtoMessage() {}
 
 func (x *SchedulePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[13]
+	mi := &file_runink_v1_schedule_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1186,7 @@ func (x *SchedulePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchedulePartition.ProtoReflect.Descriptor instead.
 func (*SchedulePartition) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SchedulePartition) GetName() string {
@@ -1086,6 +1224,13 @@ func (x *SchedulePartition) GetOutdated() bool {
 	return false
 }
 
+func (x *SchedulePartition) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 type Project struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                            // herd that the project was applied to
@@ -1101,7 +1246,7 @@ type Project struct {
 
 func (x *Project) Reset() {
 	*x = Project{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[14]
+	mi := &file_runink_v1_schedule_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1258,7 @@ func (x *Project) String() string {
 func (*Project) ProtoMessage() {}
 
 func (x *Project) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[14]
+	mi := &file_runink_v1_schedule_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1271,7 @@ func (x *Project) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Project.ProtoReflect.Descriptor instead.
 func (*Project) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Project) GetHerd() string {
@@ -1188,7 +1333,7 @@ type GetProjectRequest struct {
 
 func (x *GetProjectRequest) Reset() {
 	*x = GetProjectRequest{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[15]
+	mi := &file_runink_v1_schedule_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1345,7 @@ func (x *GetProjectRequest) String() string {
 func (*GetProjectRequest) ProtoMessage() {}
 
 func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[15]
+	mi := &file_runink_v1_schedule_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1358,7 @@ func (x *GetProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProjectRequest.ProtoReflect.Descriptor instead.
 func (*GetProjectRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetProjectRequest) GetHerd() string {
@@ -1240,7 +1385,7 @@ type ProjectSettings struct {
 
 func (x *ProjectSettings) Reset() {
 	*x = ProjectSettings{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[16]
+	mi := &file_runink_v1_schedule_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1397,7 @@ func (x *ProjectSettings) String() string {
 func (*ProjectSettings) ProtoMessage() {}
 
 func (x *ProjectSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[16]
+	mi := &file_runink_v1_schedule_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1410,7 @@ func (x *ProjectSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectSettings.ProtoReflect.Descriptor instead.
 func (*ProjectSettings) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ProjectSettings) GetAccount() string {
@@ -1297,7 +1442,7 @@ type ProjectPipeline struct {
 
 func (x *ProjectPipeline) Reset() {
 	*x = ProjectPipeline{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[17]
+	mi := &file_runink_v1_schedule_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1454,7 @@ func (x *ProjectPipeline) String() string {
 func (*ProjectPipeline) ProtoMessage() {}
 
 func (x *ProjectPipeline) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[17]
+	mi := &file_runink_v1_schedule_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1467,7 @@ func (x *ProjectPipeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectPipeline.ProtoReflect.Descriptor instead.
 func (*ProjectPipeline) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ProjectPipeline) GetName() string {
@@ -1379,7 +1524,7 @@ type ProjectTable struct {
 
 func (x *ProjectTable) Reset() {
 	*x = ProjectTable{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[18]
+	mi := &file_runink_v1_schedule_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1536,7 @@ func (x *ProjectTable) String() string {
 func (*ProjectTable) ProtoMessage() {}
 
 func (x *ProjectTable) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[18]
+	mi := &file_runink_v1_schedule_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1549,7 @@ func (x *ProjectTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectTable.ProtoReflect.Descriptor instead.
 func (*ProjectTable) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ProjectTable) GetName() string {
@@ -1447,7 +1592,7 @@ type PlanProjectRequest struct {
 
 func (x *PlanProjectRequest) Reset() {
 	*x = PlanProjectRequest{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[19]
+	mi := &file_runink_v1_schedule_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1604,7 @@ func (x *PlanProjectRequest) String() string {
 func (*PlanProjectRequest) ProtoMessage() {}
 
 func (x *PlanProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[19]
+	mi := &file_runink_v1_schedule_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1617,7 @@ func (x *PlanProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanProjectRequest.ProtoReflect.Descriptor instead.
 func (*PlanProjectRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlanProjectRequest) GetHerd() string {
@@ -1513,7 +1658,7 @@ type ProjectPlan struct {
 
 func (x *ProjectPlan) Reset() {
 	*x = ProjectPlan{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[20]
+	mi := &file_runink_v1_schedule_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1670,7 @@ func (x *ProjectPlan) String() string {
 func (*ProjectPlan) ProtoMessage() {}
 
 func (x *ProjectPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[20]
+	mi := &file_runink_v1_schedule_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1683,7 @@ func (x *ProjectPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectPlan.ProtoReflect.Descriptor instead.
 func (*ProjectPlan) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ProjectPlan) GetRevision() int64 {
@@ -1569,7 +1714,7 @@ type ProjectChange struct {
 
 func (x *ProjectChange) Reset() {
 	*x = ProjectChange{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[21]
+	mi := &file_runink_v1_schedule_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1726,7 @@ func (x *ProjectChange) String() string {
 func (*ProjectChange) ProtoMessage() {}
 
 func (x *ProjectChange) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[21]
+	mi := &file_runink_v1_schedule_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1739,7 @@ func (x *ProjectChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectChange.ProtoReflect.Descriptor instead.
 func (*ProjectChange) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProjectChange) GetPipeline() string {
@@ -1649,7 +1794,7 @@ type BrokenPipeline struct {
 
 func (x *BrokenPipeline) Reset() {
 	*x = BrokenPipeline{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[22]
+	mi := &file_runink_v1_schedule_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1661,7 +1806,7 @@ func (x *BrokenPipeline) String() string {
 func (*BrokenPipeline) ProtoMessage() {}
 
 func (x *BrokenPipeline) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[22]
+	mi := &file_runink_v1_schedule_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1674,7 +1819,7 @@ func (x *BrokenPipeline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenPipeline.ProtoReflect.Descriptor instead.
 func (*BrokenPipeline) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BrokenPipeline) GetName() string {
@@ -1708,7 +1853,7 @@ type ApplyProjectRequest struct {
 
 func (x *ApplyProjectRequest) Reset() {
 	*x = ApplyProjectRequest{}
-	mi := &file_runink_v1_schedule_proto_msgTypes[23]
+	mi := &file_runink_v1_schedule_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1865,7 @@ func (x *ApplyProjectRequest) String() string {
 func (*ApplyProjectRequest) ProtoMessage() {}
 
 func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_schedule_proto_msgTypes[23]
+	mi := &file_runink_v1_schedule_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1878,7 @@ func (x *ApplyProjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyProjectRequest.ProtoReflect.Descriptor instead.
 func (*ApplyProjectRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_schedule_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ApplyProjectRequest) GetRequestId() string {
@@ -1863,7 +2008,7 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
 	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x18\n" +
-	"\x16DeleteScheduleResponse\"\xe0\x01\n" +
+	"\x16DeleteScheduleResponse\"\xff\x01\n" +
 	"\x0fBackfillRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
@@ -1874,13 +2019,25 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\bparallel\x18\x06 \x01(\x05B\n" +
 	"\xbaH\a\x1a\x05\x18\x80\x02(\x00R\bparallel\x12\x1f\n" +
 	"\vonly_failed\x18\a \x01(\bR\n" +
-	"onlyFailed\"\\\n" +
+	"onlyFailed\x12\x1d\n" +
+	"\n" +
+	"only_stale\x18\b \x01(\bR\tonlyStale\"w\n" +
 	"\x10BackfillResponse\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x01(\x05R\n" +
 	"partitions\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\tR\x05first\x12\x12\n" +
-	"\x04last\x18\x03 \x01(\tR\x04last\"\xbf\x01\n" +
+	"\x04last\x18\x03 \x01(\tR\x04last\x12\x19\n" +
+	"\bin_order\x18\x04 \x01(\bR\ainOrder\"w\n" +
+	"\x13StopBackfillRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
+	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"h\n" +
+	"\x14StopBackfillResponse\x12\x1c\n" +
+	"\twithdrawn\x18\x01 \x01(\x05R\twithdrawn\x12\x18\n" +
+	"\arunning\x18\x02 \x01(\x05R\arunning\x12\x18\n" +
+	"\apending\x18\x03 \x01(\x05R\apending\"\xbf\x01\n" +
 	"\x1dListSchedulePartitionsRequest\x12\x1b\n" +
 	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
 	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12\x1e\n" +
@@ -1895,13 +2052,16 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x1c.runink.v1.SchedulePartitionR\n" +
 	"partitions\x12\x18\n" +
-	"\aomitted\x18\x02 \x01(\x05R\aomitted\"\x83\x01\n" +
+	"\aomitted\x18\x02 \x01(\x05R\aomitted\"\xa3\x01\n" +
 	"\x11SchedulePartition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +
 	"\x03run\x18\x03 \x01(\tR\x03run\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1a\n" +
-	"\boutdated\x18\x05 \x01(\bR\boutdated\"\xd6\x01\n" +
+	"\boutdated\x18\x05 \x01(\bR\boutdated\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x06 \x01(\bR\n" +
+	"incomplete\"\xd6\x01\n" +
 	"\aProject\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -1963,7 +2123,7 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\tpipelines\x18\x05 \x03(\v2\x1a.runink.v1.ProjectPipelineR\tpipelines\x12\x1a\n" +
 	"\brevision\x18\x06 \x01(\x03R\brevision\x12\x1f\n" +
 	"\x06commit\x18\a \x01(\tB\a\xbaH\x04r\x02\x18dR\x06commit\x12%\n" +
-	"\x0eallow_breaking\x18\b \x01(\bR\rallowBreaking2\x97\x06\n" +
+	"\x0eallow_breaking\x18\b \x01(\bR\rallowBreaking2\xb4\a\n" +
 	"\x0fScheduleService\x129\n" +
 	"\x03Put\x12\x1d.runink.v1.PutScheduleRequest\x1a\x13.runink.v1.Schedule\x129\n" +
 	"\x03Get\x12\x1d.runink.v1.GetScheduleRequest\x1a\x13.runink.v1.Schedule\x12I\n" +
@@ -1971,7 +2131,9 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\x05Pause\x12\x1f.runink.v1.PauseScheduleRequest\x1a\x13.runink.v1.Schedule\x12?\n" +
 	"\x06Resume\x12 .runink.v1.ResumeScheduleRequest\x1a\x13.runink.v1.Schedule\x12M\n" +
 	"\x06Delete\x12 .runink.v1.DeleteScheduleRequest\x1a!.runink.v1.DeleteScheduleResponse\x12C\n" +
-	"\bBackfill\x12\x1a.runink.v1.BackfillRequest\x1a\x1b.runink.v1.BackfillResponse\x12e\n" +
+	"\bBackfill\x12\x1a.runink.v1.BackfillRequest\x1a\x1b.runink.v1.BackfillResponse\x12J\n" +
+	"\x0fPreviewBackfill\x12\x1a.runink.v1.BackfillRequest\x1a\x1b.runink.v1.BackfillResponse\x12O\n" +
+	"\fStopBackfill\x12\x1e.runink.v1.StopBackfillRequest\x1a\x1f.runink.v1.StopBackfillResponse\x12e\n" +
 	"\x0eListPartitions\x12(.runink.v1.ListSchedulePartitionsRequest\x1a).runink.v1.ListSchedulePartitionsResponse\x12>\n" +
 	"\n" +
 	"GetProject\x12\x1c.runink.v1.GetProjectRequest\x1a\x12.runink.v1.Project\x12D\n" +
@@ -1990,7 +2152,7 @@ func file_runink_v1_schedule_proto_rawDescGZIP() []byte {
 	return file_runink_v1_schedule_proto_rawDescData
 }
 
-var file_runink_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_runink_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_runink_v1_schedule_proto_goTypes = []any{
 	(*Schedule)(nil),                       // 0: runink.v1.Schedule
 	(*PutScheduleRequest)(nil),             // 1: runink.v1.PutScheduleRequest
@@ -2003,51 +2165,53 @@ var file_runink_v1_schedule_proto_goTypes = []any{
 	(*DeleteScheduleResponse)(nil),         // 8: runink.v1.DeleteScheduleResponse
 	(*BackfillRequest)(nil),                // 9: runink.v1.BackfillRequest
 	(*BackfillResponse)(nil),               // 10: runink.v1.BackfillResponse
-	(*ListSchedulePartitionsRequest)(nil),  // 11: runink.v1.ListSchedulePartitionsRequest
-	(*ListSchedulePartitionsResponse)(nil), // 12: runink.v1.ListSchedulePartitionsResponse
-	(*SchedulePartition)(nil),              // 13: runink.v1.SchedulePartition
-	(*Project)(nil),                        // 14: runink.v1.Project
-	(*GetProjectRequest)(nil),              // 15: runink.v1.GetProjectRequest
-	(*ProjectSettings)(nil),                // 16: runink.v1.ProjectSettings
-	(*ProjectPipeline)(nil),                // 17: runink.v1.ProjectPipeline
-	(*ProjectTable)(nil),                   // 18: runink.v1.ProjectTable
-	(*PlanProjectRequest)(nil),             // 19: runink.v1.PlanProjectRequest
-	(*ProjectPlan)(nil),                    // 20: runink.v1.ProjectPlan
-	(*ProjectChange)(nil),                  // 21: runink.v1.ProjectChange
-	(*BrokenPipeline)(nil),                 // 22: runink.v1.BrokenPipeline
-	(*ApplyProjectRequest)(nil),            // 23: runink.v1.ApplyProjectRequest
-	nil,                                    // 24: runink.v1.Schedule.ParamsEntry
-	nil,                                    // 25: runink.v1.PutScheduleRequest.ParamsEntry
-	nil,                                    // 26: runink.v1.ProjectTable.ColumnsEntry
-	nil,                                    // 27: runink.v1.ProjectTable.PiiEntry
-	(*RunInput)(nil),                       // 28: runink.v1.RunInput
-	(*timestamppb.Timestamp)(nil),          // 29: google.protobuf.Timestamp
-	(*RunTerms)(nil),                       // 30: runink.v1.RunTerms
+	(*StopBackfillRequest)(nil),            // 11: runink.v1.StopBackfillRequest
+	(*StopBackfillResponse)(nil),           // 12: runink.v1.StopBackfillResponse
+	(*ListSchedulePartitionsRequest)(nil),  // 13: runink.v1.ListSchedulePartitionsRequest
+	(*ListSchedulePartitionsResponse)(nil), // 14: runink.v1.ListSchedulePartitionsResponse
+	(*SchedulePartition)(nil),              // 15: runink.v1.SchedulePartition
+	(*Project)(nil),                        // 16: runink.v1.Project
+	(*GetProjectRequest)(nil),              // 17: runink.v1.GetProjectRequest
+	(*ProjectSettings)(nil),                // 18: runink.v1.ProjectSettings
+	(*ProjectPipeline)(nil),                // 19: runink.v1.ProjectPipeline
+	(*ProjectTable)(nil),                   // 20: runink.v1.ProjectTable
+	(*PlanProjectRequest)(nil),             // 21: runink.v1.PlanProjectRequest
+	(*ProjectPlan)(nil),                    // 22: runink.v1.ProjectPlan
+	(*ProjectChange)(nil),                  // 23: runink.v1.ProjectChange
+	(*BrokenPipeline)(nil),                 // 24: runink.v1.BrokenPipeline
+	(*ApplyProjectRequest)(nil),            // 25: runink.v1.ApplyProjectRequest
+	nil,                                    // 26: runink.v1.Schedule.ParamsEntry
+	nil,                                    // 27: runink.v1.PutScheduleRequest.ParamsEntry
+	nil,                                    // 28: runink.v1.ProjectTable.ColumnsEntry
+	nil,                                    // 29: runink.v1.ProjectTable.PiiEntry
+	(*RunInput)(nil),                       // 30: runink.v1.RunInput
+	(*timestamppb.Timestamp)(nil),          // 31: google.protobuf.Timestamp
+	(*RunTerms)(nil),                       // 32: runink.v1.RunTerms
 }
 var file_runink_v1_schedule_proto_depIdxs = []int32{
-	24, // 0: runink.v1.Schedule.params:type_name -> runink.v1.Schedule.ParamsEntry
-	28, // 1: runink.v1.Schedule.inputs:type_name -> runink.v1.RunInput
-	29, // 2: runink.v1.Schedule.added:type_name -> google.protobuf.Timestamp
-	29, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
-	29, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
-	29, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
-	30, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
-	25, // 7: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
-	28, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
-	30, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
+	26, // 0: runink.v1.Schedule.params:type_name -> runink.v1.Schedule.ParamsEntry
+	30, // 1: runink.v1.Schedule.inputs:type_name -> runink.v1.RunInput
+	31, // 2: runink.v1.Schedule.added:type_name -> google.protobuf.Timestamp
+	31, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
+	31, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
+	31, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
+	32, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
+	27, // 7: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
+	30, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
+	32, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
 	0,  // 10: runink.v1.ListSchedulesResponse.schedules:type_name -> runink.v1.Schedule
-	13, // 11: runink.v1.ListSchedulePartitionsResponse.partitions:type_name -> runink.v1.SchedulePartition
-	29, // 12: runink.v1.Project.applied:type_name -> google.protobuf.Timestamp
-	28, // 13: runink.v1.ProjectPipeline.inputs:type_name -> runink.v1.RunInput
-	18, // 14: runink.v1.ProjectPipeline.writes:type_name -> runink.v1.ProjectTable
-	26, // 15: runink.v1.ProjectTable.columns:type_name -> runink.v1.ProjectTable.ColumnsEntry
-	27, // 16: runink.v1.ProjectTable.pii:type_name -> runink.v1.ProjectTable.PiiEntry
-	16, // 17: runink.v1.PlanProjectRequest.settings:type_name -> runink.v1.ProjectSettings
-	17, // 18: runink.v1.PlanProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
-	21, // 19: runink.v1.ProjectPlan.changes:type_name -> runink.v1.ProjectChange
-	22, // 20: runink.v1.ProjectChange.breaks:type_name -> runink.v1.BrokenPipeline
-	16, // 21: runink.v1.ApplyProjectRequest.settings:type_name -> runink.v1.ProjectSettings
-	17, // 22: runink.v1.ApplyProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
+	15, // 11: runink.v1.ListSchedulePartitionsResponse.partitions:type_name -> runink.v1.SchedulePartition
+	31, // 12: runink.v1.Project.applied:type_name -> google.protobuf.Timestamp
+	30, // 13: runink.v1.ProjectPipeline.inputs:type_name -> runink.v1.RunInput
+	20, // 14: runink.v1.ProjectPipeline.writes:type_name -> runink.v1.ProjectTable
+	28, // 15: runink.v1.ProjectTable.columns:type_name -> runink.v1.ProjectTable.ColumnsEntry
+	29, // 16: runink.v1.ProjectTable.pii:type_name -> runink.v1.ProjectTable.PiiEntry
+	18, // 17: runink.v1.PlanProjectRequest.settings:type_name -> runink.v1.ProjectSettings
+	19, // 18: runink.v1.PlanProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
+	23, // 19: runink.v1.ProjectPlan.changes:type_name -> runink.v1.ProjectChange
+	24, // 20: runink.v1.ProjectChange.breaks:type_name -> runink.v1.BrokenPipeline
+	18, // 21: runink.v1.ApplyProjectRequest.settings:type_name -> runink.v1.ProjectSettings
+	19, // 22: runink.v1.ApplyProjectRequest.pipelines:type_name -> runink.v1.ProjectPipeline
 	1,  // 23: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
 	2,  // 24: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
 	3,  // 25: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
@@ -2055,23 +2219,27 @@ var file_runink_v1_schedule_proto_depIdxs = []int32{
 	6,  // 27: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
 	7,  // 28: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
 	9,  // 29: runink.v1.ScheduleService.Backfill:input_type -> runink.v1.BackfillRequest
-	11, // 30: runink.v1.ScheduleService.ListPartitions:input_type -> runink.v1.ListSchedulePartitionsRequest
-	15, // 31: runink.v1.ScheduleService.GetProject:input_type -> runink.v1.GetProjectRequest
-	19, // 32: runink.v1.ScheduleService.PlanProject:input_type -> runink.v1.PlanProjectRequest
-	23, // 33: runink.v1.ScheduleService.ApplyProject:input_type -> runink.v1.ApplyProjectRequest
-	0,  // 34: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
-	0,  // 35: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
-	4,  // 36: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
-	0,  // 37: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
-	0,  // 38: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
-	8,  // 39: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
-	10, // 40: runink.v1.ScheduleService.Backfill:output_type -> runink.v1.BackfillResponse
-	12, // 41: runink.v1.ScheduleService.ListPartitions:output_type -> runink.v1.ListSchedulePartitionsResponse
-	14, // 42: runink.v1.ScheduleService.GetProject:output_type -> runink.v1.Project
-	20, // 43: runink.v1.ScheduleService.PlanProject:output_type -> runink.v1.ProjectPlan
-	14, // 44: runink.v1.ScheduleService.ApplyProject:output_type -> runink.v1.Project
-	34, // [34:45] is the sub-list for method output_type
-	23, // [23:34] is the sub-list for method input_type
+	9,  // 30: runink.v1.ScheduleService.PreviewBackfill:input_type -> runink.v1.BackfillRequest
+	11, // 31: runink.v1.ScheduleService.StopBackfill:input_type -> runink.v1.StopBackfillRequest
+	13, // 32: runink.v1.ScheduleService.ListPartitions:input_type -> runink.v1.ListSchedulePartitionsRequest
+	17, // 33: runink.v1.ScheduleService.GetProject:input_type -> runink.v1.GetProjectRequest
+	21, // 34: runink.v1.ScheduleService.PlanProject:input_type -> runink.v1.PlanProjectRequest
+	25, // 35: runink.v1.ScheduleService.ApplyProject:input_type -> runink.v1.ApplyProjectRequest
+	0,  // 36: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
+	0,  // 37: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
+	4,  // 38: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
+	0,  // 39: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
+	0,  // 40: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
+	8,  // 41: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
+	10, // 42: runink.v1.ScheduleService.Backfill:output_type -> runink.v1.BackfillResponse
+	10, // 43: runink.v1.ScheduleService.PreviewBackfill:output_type -> runink.v1.BackfillResponse
+	12, // 44: runink.v1.ScheduleService.StopBackfill:output_type -> runink.v1.StopBackfillResponse
+	14, // 45: runink.v1.ScheduleService.ListPartitions:output_type -> runink.v1.ListSchedulePartitionsResponse
+	16, // 46: runink.v1.ScheduleService.GetProject:output_type -> runink.v1.Project
+	22, // 47: runink.v1.ScheduleService.PlanProject:output_type -> runink.v1.ProjectPlan
+	16, // 48: runink.v1.ScheduleService.ApplyProject:output_type -> runink.v1.Project
+	36, // [36:49] is the sub-list for method output_type
+	23, // [23:36] is the sub-list for method input_type
 	23, // [23:23] is the sub-list for extension type_name
 	23, // [23:23] is the sub-list for extension extendee
 	0,  // [0:23] is the sub-list for field type_name
@@ -2089,7 +2257,7 @@ func file_runink_v1_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_schedule_proto_rawDesc), len(file_runink_v1_schedule_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,17 +19,19 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ScheduleService_Put_FullMethodName            = "/runink.v1.ScheduleService/Put"
-	ScheduleService_Get_FullMethodName            = "/runink.v1.ScheduleService/Get"
-	ScheduleService_List_FullMethodName           = "/runink.v1.ScheduleService/List"
-	ScheduleService_Pause_FullMethodName          = "/runink.v1.ScheduleService/Pause"
-	ScheduleService_Resume_FullMethodName         = "/runink.v1.ScheduleService/Resume"
-	ScheduleService_Delete_FullMethodName         = "/runink.v1.ScheduleService/Delete"
-	ScheduleService_Backfill_FullMethodName       = "/runink.v1.ScheduleService/Backfill"
-	ScheduleService_ListPartitions_FullMethodName = "/runink.v1.ScheduleService/ListPartitions"
-	ScheduleService_GetProject_FullMethodName     = "/runink.v1.ScheduleService/GetProject"
-	ScheduleService_PlanProject_FullMethodName    = "/runink.v1.ScheduleService/PlanProject"
-	ScheduleService_ApplyProject_FullMethodName   = "/runink.v1.ScheduleService/ApplyProject"
+	ScheduleService_Put_FullMethodName             = "/runink.v1.ScheduleService/Put"
+	ScheduleService_Get_FullMethodName             = "/runink.v1.ScheduleService/Get"
+	ScheduleService_List_FullMethodName            = "/runink.v1.ScheduleService/List"
+	ScheduleService_Pause_FullMethodName           = "/runink.v1.ScheduleService/Pause"
+	ScheduleService_Resume_FullMethodName          = "/runink.v1.ScheduleService/Resume"
+	ScheduleService_Delete_FullMethodName          = "/runink.v1.ScheduleService/Delete"
+	ScheduleService_Backfill_FullMethodName        = "/runink.v1.ScheduleService/Backfill"
+	ScheduleService_PreviewBackfill_FullMethodName = "/runink.v1.ScheduleService/PreviewBackfill"
+	ScheduleService_StopBackfill_FullMethodName    = "/runink.v1.ScheduleService/StopBackfill"
+	ScheduleService_ListPartitions_FullMethodName  = "/runink.v1.ScheduleService/ListPartitions"
+	ScheduleService_GetProject_FullMethodName      = "/runink.v1.ScheduleService/GetProject"
+	ScheduleService_PlanProject_FullMethodName     = "/runink.v1.ScheduleService/PlanProject"
+	ScheduleService_ApplyProject_FullMethodName    = "/runink.v1.ScheduleService/ApplyProject"
 )
 
 // ScheduleServiceClient is the client API for ScheduleService service.
@@ -51,16 +53,19 @@ type ScheduleServiceClient interface {
 	Resume(ctx context.Context, in *ResumeScheduleRequest, opts ...grpc.CallOption) (*Schedule, error)
 	// Delete removes a schedule. Its runs are kept.
 	Delete(ctx context.Context, in *DeleteScheduleRequest, opts ...grpc.CallOption) (*DeleteScheduleResponse, error)
-	// Backfill makes a range of a pipeline's partitions run again, or for the first time. It requires state version 5.
+	// Backfill makes a range of a pipeline's partitions run again, or for the first time.
 	Backfill(ctx context.Context, in *BackfillRequest, opts ...grpc.CallOption) (*BackfillResponse, error)
+	// PreviewBackfill returns what Backfill would, and changes nothing.
+	PreviewBackfill(ctx context.Context, in *BackfillRequest, opts ...grpc.CallOption) (*BackfillResponse, error)
+	// StopBackfill withdraws the partitions of a pipeline's backfills that have not started. It requires state version 6.
+	StopBackfill(ctx context.Context, in *StopBackfillRequest, opts ...grpc.CallOption) (*StopBackfillResponse, error)
 	// ListPartitions lists the partitions of a pipeline that have run or are due, in the order of time.
 	ListPartitions(ctx context.Context, in *ListSchedulePartitionsRequest, opts ...grpc.CallOption) (*ListSchedulePartitionsResponse, error)
 	// GetProject describes the last apply of a project. Its revision is 0 if the herd does not have the project.
 	GetProject(ctx context.Context, in *GetProjectRequest, opts ...grpc.CallOption) (*Project, error)
 	// PlanProject lists what ApplyProject would change, and what that would break. The bundles need not be uploaded.
 	PlanProject(ctx context.Context, in *PlanProjectRequest, opts ...grpc.CallOption) (*ProjectPlan, error)
-	// ApplyProject replaces all schedules of a project, or none. The bundles and inputs must already be uploaded. It
-	// requires state version 5.
+	// ApplyProject replaces all schedules of a project, or none. The bundles and inputs must already be uploaded.
 	ApplyProject(ctx context.Context, in *ApplyProjectRequest, opts ...grpc.CallOption) (*Project, error)
 }
 
@@ -142,6 +147,26 @@ func (c *scheduleServiceClient) Backfill(ctx context.Context, in *BackfillReques
 	return out, nil
 }
 
+func (c *scheduleServiceClient) PreviewBackfill(ctx context.Context, in *BackfillRequest, opts ...grpc.CallOption) (*BackfillResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackfillResponse)
+	err := c.cc.Invoke(ctx, ScheduleService_PreviewBackfill_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *scheduleServiceClient) StopBackfill(ctx context.Context, in *StopBackfillRequest, opts ...grpc.CallOption) (*StopBackfillResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StopBackfillResponse)
+	err := c.cc.Invoke(ctx, ScheduleService_StopBackfill_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *scheduleServiceClient) ListPartitions(ctx context.Context, in *ListSchedulePartitionsRequest, opts ...grpc.CallOption) (*ListSchedulePartitionsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListSchedulePartitionsResponse)
@@ -201,16 +226,19 @@ type ScheduleServiceServer interface {
 	Resume(context.Context, *ResumeScheduleRequest) (*Schedule, error)
 	// Delete removes a schedule. Its runs are kept.
 	Delete(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error)
-	// Backfill makes a range of a pipeline's partitions run again, or for the first time. It requires state version 5.
+	// Backfill makes a range of a pipeline's partitions run again, or for the first time.
 	Backfill(context.Context, *BackfillRequest) (*BackfillResponse, error)
+	// PreviewBackfill returns what Backfill would, and changes nothing.
+	PreviewBackfill(context.Context, *BackfillRequest) (*BackfillResponse, error)
+	// StopBackfill withdraws the partitions of a pipeline's backfills that have not started. It requires state version 6.
+	StopBackfill(context.Context, *StopBackfillRequest) (*StopBackfillResponse, error)
 	// ListPartitions lists the partitions of a pipeline that have run or are due, in the order of time.
 	ListPartitions(context.Context, *ListSchedulePartitionsRequest) (*ListSchedulePartitionsResponse, error)
 	// GetProject describes the last apply of a project. Its revision is 0 if the herd does not have the project.
 	GetProject(context.Context, *GetProjectRequest) (*Project, error)
 	// PlanProject lists what ApplyProject would change, and what that would break. The bundles need not be uploaded.
 	PlanProject(context.Context, *PlanProjectRequest) (*ProjectPlan, error)
-	// ApplyProject replaces all schedules of a project, or none. The bundles and inputs must already be uploaded. It
-	// requires state version 5.
+	// ApplyProject replaces all schedules of a project, or none. The bundles and inputs must already be uploaded.
 	ApplyProject(context.Context, *ApplyProjectRequest) (*Project, error)
 	mustEmbedUnimplementedScheduleServiceServer()
 }
@@ -242,6 +270,12 @@ func (UnimplementedScheduleServiceServer) Delete(context.Context, *DeleteSchedul
 }
 func (UnimplementedScheduleServiceServer) Backfill(context.Context, *BackfillRequest) (*BackfillResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Backfill not implemented")
+}
+func (UnimplementedScheduleServiceServer) PreviewBackfill(context.Context, *BackfillRequest) (*BackfillResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PreviewBackfill not implemented")
+}
+func (UnimplementedScheduleServiceServer) StopBackfill(context.Context, *StopBackfillRequest) (*StopBackfillResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StopBackfill not implemented")
 }
 func (UnimplementedScheduleServiceServer) ListPartitions(context.Context, *ListSchedulePartitionsRequest) (*ListSchedulePartitionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPartitions not implemented")
@@ -402,6 +436,42 @@ func _ScheduleService_Backfill_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ScheduleService_PreviewBackfill_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackfillRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScheduleServiceServer).PreviewBackfill(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ScheduleService_PreviewBackfill_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScheduleServiceServer).PreviewBackfill(ctx, req.(*BackfillRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ScheduleService_StopBackfill_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StopBackfillRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScheduleServiceServer).StopBackfill(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ScheduleService_StopBackfill_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScheduleServiceServer).StopBackfill(ctx, req.(*StopBackfillRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ScheduleService_ListPartitions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListSchedulePartitionsRequest)
 	if err := dec(in); err != nil {
@@ -508,6 +578,14 @@ var ScheduleService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Backfill",
 			Handler:    _ScheduleService_Backfill_Handler,
+		},
+		{
+			MethodName: "PreviewBackfill",
+			Handler:    _ScheduleService_PreviewBackfill_Handler,
+		},
+		{
+			MethodName: "StopBackfill",
+			Handler:    _ScheduleService_StopBackfill_Handler,
 		},
 		{
 			MethodName: "ListPartitions",

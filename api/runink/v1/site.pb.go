@@ -35,7 +35,7 @@ type Site struct {
 	Reservations  []*Reservation         `protobuf:"bytes,7,rep,name=reservations,proto3" json:"reservations,omitempty"` // sorted by name
 	Priority      *PriorityWeights       `protobuf:"bytes,8,opt,name=priority,proto3" json:"priority,omitempty"`         // if unset in Put, the weights are unchanged
 	Groups        []*Group               `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`             // sorted by gid
-	Slurm         *SlurmSettings         `protobuf:"bytes,10,opt,name=slurm,proto3" json:"slurm,omitempty"`              // if unset in Put, the settings are unchanged; requires state version 5
+	Slurm         *SlurmSettings         `protobuf:"bytes,10,opt,name=slurm,proto3" json:"slurm,omitempty"`              // if unset in Put, the settings are unchanged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -372,8 +372,8 @@ type User struct {
 	Logins        []string       `protobuf:"bytes,20,rep,name=logins,proto3" json:"logins,omitempty"`
 	Shares        int64          `protobuf:"varint,7,opt,name=shares,proto3" json:"shares,omitempty"`       // fair-share weight among the users of each account; 0 means 1
 	Limits        *UserLimits    `protobuf:"bytes,8,opt,name=limits,proto3" json:"limits,omitempty"`        // limits on the user's jobs, summed over all accounts
-	Access        *UserAccess    `protobuf:"bytes,30,opt,name=access,proto3" json:"access,omitempty"`       // if unset in Put, it is unchanged; requires state version 5
-	Directory     *UserDirectory `protobuf:"bytes,31,opt,name=directory,proto3" json:"directory,omitempty"` // if set, submit hosts keep gid, groups and home up to date; requires state version 5
+	Access        *UserAccess    `protobuf:"bytes,30,opt,name=access,proto3" json:"access,omitempty"`       // if unset in Put, it is unchanged
+	Directory     *UserDirectory `protobuf:"bytes,31,opt,name=directory,proto3" json:"directory,omitempty"` // if set, submit hosts keep gid, groups and home up to date
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -717,7 +717,7 @@ type Mount struct {
 	Nfs        string                 `protobuf:"bytes,5,opt,name=nfs,proto3" json:"nfs,omitempty"`                                 // HOST:/PATH of an NFS server, which nodes mount themselves
 	NfsOptions string                 `protobuf:"bytes,6,opt,name=nfs_options,json=nfsOptions,proto3" json:"nfs_options,omitempty"` // options from nfs(5), such as port=2050,nconnect=4
 	// A file system from an extension, such as lustre. Nodes that boot the image mount it, and ordinary hosts use their
-	// own directory at path. It requires state version 4.
+	// own directory at path.
 	Type          string `protobuf:"bytes,7,opt,name=type,proto3" json:"type,omitempty"`
 	Source        string `protobuf:"bytes,8,opt,name=source,proto3" json:"source,omitempty"`   // with type: what to mount
 	Options       string `protobuf:"bytes,9,opt,name=options,proto3" json:"options,omitempty"` // with type: comma-separated options
@@ -842,21 +842,18 @@ type Partition struct {
 	KeepAwake         int32  `protobuf:"varint,17,opt,name=keep_awake,json=keepAwake,proto3" json:"keep_awake,omitempty"`                           // number of the partition's nodes that stay powered on
 	Arch              string `protobuf:"bytes,18,opt,name=arch,proto3" json:"arch,omitempty"`                                                       // architecture of the nodes; defaults to amd64
 	// With the network mode "node", the names of a job's nodes resolve to their addresses in this subnet (ADDR/LEN).
-	// It requires state version 4.
 	Subnet string `protobuf:"bytes,19,opt,name=subnet,proto3" json:"subnet,omitempty"`
 	// What a node does with its jobs while it receives nothing from a leader. With "continue", it keeps them running. With
 	// "fence", it kills them at the timeout, so that a job never runs twice at once. If a request omits it, an existing
-	// partition keeps its policy, and a new one gets "continue". A stored partition without one is fenced. It requires
-	// state version 5.
+	// partition keeps its policy, and a new one gets "continue". A stored partition without one is fenced.
 	OutagePolicy string `protobuf:"bytes,20,opt,name=outage_policy,json=outagePolicy,proto3" json:"outage_policy,omitempty"`
 	// How long a node may be silent before its jobs are requeued. 0 keeps the current value, which is 300 at first.
 	OutageTimeoutSeconds int64 `protobuf:"varint,21,opt,name=outage_timeout_seconds,json=outageTimeoutSeconds,proto3" json:"outage_timeout_seconds,omitempty"`
 	// New jobs go to Slurm's partition of the same name, and the jobs in the queue finish here. It has no effect without
-	// SlurmSettings.forward_to, and requires state version 5.
+	// SlurmSettings.forward_to.
 	Forward     bool         `protobuf:"varint,22,opt,name=forward,proto3" json:"forward,omitempty"`
-	HostProfile *HostProfile `protobuf:"bytes,30,opt,name=host_profile,json=hostProfile,proto3" json:"host_profile,omitempty"` // if unset, the jobs' sandbox is strict; requires state version 5
-	// If it is unset in Put, an existing partition keeps its rules. An empty message removes them. It requires state
-	// version 5.
+	HostProfile *HostProfile `protobuf:"bytes,30,opt,name=host_profile,json=hostProfile,proto3" json:"host_profile,omitempty"` // if unset, the jobs' sandbox is strict
+	// If it is unset in Put, an existing partition keeps its rules. An empty message removes them.
 	Rules         *PartitionRules `protobuf:"bytes,40,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1371,7 +1368,7 @@ type JobAccount struct {
 	Shares        int64                  `protobuf:"varint,2,opt,name=shares,proto3" json:"shares,omitempty"` // fair-share weight; 0 means 1
 	Qos           []string               `protobuf:"bytes,3,rep,name=qos,proto3" json:"qos,omitempty"`        // QOS names that the jobs may use; the first is the default
 	Borrow        *Resources             `protobuf:"bytes,4,opt,name=borrow,proto3" json:"borrow,omitempty"`  // what the jobs may use beyond the herd's quota, until a herd within its own quota needs the capacity
-	Names         *AccountNames          `protobuf:"bytes,30,opt,name=names,proto3" json:"names,omitempty"`   // if unset in Put, they are unchanged; requires state version 5
+	Names         *AccountNames          `protobuf:"bytes,30,opt,name=names,proto3" json:"names,omitempty"`   // if unset in Put, they are unchanged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1506,7 +1503,7 @@ type QOS struct {
 	MaxJobsPerUser int64                  `protobuf:"varint,4,opt,name=max_jobs_per_user,json=maxJobsPerUser,proto3" json:"max_jobs_per_user,omitempty"` // maximum number of running jobs per user
 	MaxPerUser     *Resources             `protobuf:"bytes,5,opt,name=max_per_user,json=maxPerUser,proto3" json:"max_per_user,omitempty"`                // maximum resources of one user's running jobs
 	MaxTotal       *Resources             `protobuf:"bytes,6,opt,name=max_total,json=maxTotal,proto3" json:"max_total,omitempty"`                        // maximum resources of all running jobs with this QOS
-	Rules          *QOSRules              `protobuf:"bytes,30,opt,name=rules,proto3" json:"rules,omitempty"`                                             // if unset in Put, they are unchanged; requires state version 5
+	Rules          *QOSRules              `protobuf:"bytes,30,opt,name=rules,proto3" json:"rules,omitempty"`                                             // if unset in Put, they are unchanged
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2138,7 +2135,7 @@ func (x *PutSiteRequest) GetSite() *Site {
 
 type PutSiteResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	StateVersion  uint32                 `protobuf:"varint,1,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"` // the cluster's state version; 0 from releases before version 4, which drop budgets and filters
+	StateVersion  uint32                 `protobuf:"varint,1,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"` // the cluster's state version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

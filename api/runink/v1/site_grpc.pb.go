@@ -38,7 +38,7 @@ type SiteServiceClient interface {
 	// Delete removes one record. Running jobs are not affected.
 	Delete(ctx context.Context, in *DeleteFromSiteRequest, opts ...grpc.CallOption) (*DeleteFromSiteResponse, error)
 	// ImportUsage adds usage from another scheduler to fair share and budgets. It replaces what an earlier call imported
-	// for the same user or budget. It requires state version 5.
+	// for the same user or budget.
 	ImportUsage(ctx context.Context, in *ImportUsageRequest, opts ...grpc.CallOption) (*ImportUsageResponse, error)
 }
 
@@ -103,7 +103,7 @@ type SiteServiceServer interface {
 	// Delete removes one record. Running jobs are not affected.
 	Delete(context.Context, *DeleteFromSiteRequest) (*DeleteFromSiteResponse, error)
 	// ImportUsage adds usage from another scheduler to fair share and budgets. It replaces what an earlier call imported
-	// for the same user or budget. It requires state version 5.
+	// for the same user or budget.
 	ImportUsage(context.Context, *ImportUsageRequest) (*ImportUsageResponse, error)
 	mustEmbedUnimplementedSiteServiceServer()
 }

@@ -344,9 +344,10 @@ func (x *CompareStreamRequest) GetWithPlan() bool {
 // BlockLayout describes the state that a block keeps in its stream.
 type BlockLayout struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`   // block name
-	Shape         string                 `protobuf:"bytes,2,opt,name=shape,proto3" json:"shape,omitempty"`   // describes the source, or the keys and the window
-	Fields        []string               `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"` // names and types
+	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`                                                                               // block name
+	Shape         string                 `protobuf:"bytes,2,opt,name=shape,proto3" json:"shape,omitempty"`                                                                               // describes the source, or the keys and the window
+	Fields        []string               `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"`                                                                             // names and types
+	Origins       map[string]string      `protobuf:"bytes,4,rep,name=origins,proto3" json:"origins,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // for each input column that the state depends on, a digest of how it is computed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -398,6 +399,13 @@ func (x *BlockLayout) GetShape() string {
 func (x *BlockLayout) GetFields() []string {
 	if x != nil {
 		return x.Fields
+	}
+	return nil
+}
+
+func (x *BlockLayout) GetOrigins() map[string]string {
+	if x != nil {
+		return x.Origins
 	}
 	return nil
 }
@@ -1001,11 +1009,15 @@ const file_runink_v1_stream_proto_rawDesc = "" +
 	"\x06states\x18\x03 \x03(\v2\x16.runink.v1.BlockLayoutR\x06states\x121\n" +
 	"\aoutputs\x18\x04 \x03(\v2\x17.runink.v1.OutputLayoutR\aoutputs\x12\x1a\n" +
 	"\brollback\x18\x05 \x01(\bR\brollback\x12\x1b\n" +
-	"\twith_plan\x18\x06 \x01(\bR\bwithPlan\"Q\n" +
+	"\twith_plan\x18\x06 \x01(\bR\bwithPlan\"\xcc\x01\n" +
 	"\vBlockLayout\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x14\n" +
 	"\x05shape\x18\x02 \x01(\tR\x05shape\x12\x16\n" +
-	"\x06fields\x18\x03 \x03(\tR\x06fields\"P\n" +
+	"\x06fields\x18\x03 \x03(\tR\x06fields\x12=\n" +
+	"\aorigins\x18\x04 \x03(\v2#.runink.v1.BlockLayout.OriginsEntryR\aorigins\x1a:\n" +
+	"\fOriginsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"P\n" +
 	"\fOutputLayout\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x10\n" +
 	"\x03uri\x18\x02 \x01(\tR\x03uri\x12\x18\n" +
@@ -1074,7 +1086,7 @@ func file_runink_v1_stream_proto_rawDescGZIP() []byte {
 	return file_runink_v1_stream_proto_rawDescData
 }
 
-var file_runink_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_runink_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_runink_v1_stream_proto_goTypes = []any{
 	(*StopStreamRequest)(nil),     // 0: runink.v1.StopStreamRequest
 	(*ListStreamsRequest)(nil),    // 1: runink.v1.ListStreamsRequest
@@ -1091,40 +1103,42 @@ var file_runink_v1_stream_proto_goTypes = []any{
 	(*DeleteStreamResponse)(nil),  // 12: runink.v1.DeleteStreamResponse
 	(*SliceNews)(nil),             // 13: runink.v1.SliceNews
 	(*SliceOrder)(nil),            // 14: runink.v1.SliceOrder
-	nil,                           // 15: runink.v1.SliceNews.StoredEntry
-	(*StreamStatus)(nil),          // 16: runink.v1.StreamStatus
-	(*SliceKey)(nil),              // 17: runink.v1.SliceKey
-	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
-	(*Run)(nil),                   // 19: runink.v1.Run
+	nil,                           // 15: runink.v1.BlockLayout.OriginsEntry
+	nil,                           // 16: runink.v1.SliceNews.StoredEntry
+	(*StreamStatus)(nil),          // 17: runink.v1.StreamStatus
+	(*SliceKey)(nil),              // 18: runink.v1.SliceKey
+	(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
+	(*Run)(nil),                   // 20: runink.v1.Run
 }
 var file_runink_v1_stream_proto_depIdxs = []int32{
 	3,  // 0: runink.v1.ListStreamsResponse.streams:type_name -> runink.v1.PipelineStream
-	16, // 1: runink.v1.PipelineStream.status:type_name -> runink.v1.StreamStatus
+	17, // 1: runink.v1.PipelineStream.status:type_name -> runink.v1.StreamStatus
 	5,  // 2: runink.v1.CompareStreamRequest.states:type_name -> runink.v1.BlockLayout
 	6,  // 3: runink.v1.CompareStreamRequest.outputs:type_name -> runink.v1.OutputLayout
-	8,  // 4: runink.v1.CompareStreamResponse.changes:type_name -> runink.v1.StateChange
-	17, // 5: runink.v1.SliceNews.key:type_name -> runink.v1.SliceKey
-	15, // 6: runink.v1.SliceNews.stored:type_name -> runink.v1.SliceNews.StoredEntry
-	18, // 7: runink.v1.SliceNews.age:type_name -> google.protobuf.Duration
-	17, // 8: runink.v1.SliceOrder.key:type_name -> runink.v1.SliceKey
-	18, // 9: runink.v1.SliceOrder.max_age:type_name -> google.protobuf.Duration
-	0,  // 10: runink.v1.StreamService.Stop:input_type -> runink.v1.StopStreamRequest
-	1,  // 11: runink.v1.StreamService.List:input_type -> runink.v1.ListStreamsRequest
-	4,  // 12: runink.v1.StreamService.Compare:input_type -> runink.v1.CompareStreamRequest
-	9,  // 13: runink.v1.StreamService.Release:input_type -> runink.v1.ReleaseStreamRequest
-	11, // 14: runink.v1.StreamService.Delete:input_type -> runink.v1.DeleteStreamRequest
-	13, // 15: runink.v1.StreamService.Attend:input_type -> runink.v1.SliceNews
-	19, // 16: runink.v1.StreamService.Stop:output_type -> runink.v1.Run
-	2,  // 17: runink.v1.StreamService.List:output_type -> runink.v1.ListStreamsResponse
-	7,  // 18: runink.v1.StreamService.Compare:output_type -> runink.v1.CompareStreamResponse
-	10, // 19: runink.v1.StreamService.Release:output_type -> runink.v1.ReleaseStreamResponse
-	12, // 20: runink.v1.StreamService.Delete:output_type -> runink.v1.DeleteStreamResponse
-	14, // 21: runink.v1.StreamService.Attend:output_type -> runink.v1.SliceOrder
-	16, // [16:22] is the sub-list for method output_type
-	10, // [10:16] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	15, // 4: runink.v1.BlockLayout.origins:type_name -> runink.v1.BlockLayout.OriginsEntry
+	8,  // 5: runink.v1.CompareStreamResponse.changes:type_name -> runink.v1.StateChange
+	18, // 6: runink.v1.SliceNews.key:type_name -> runink.v1.SliceKey
+	16, // 7: runink.v1.SliceNews.stored:type_name -> runink.v1.SliceNews.StoredEntry
+	19, // 8: runink.v1.SliceNews.age:type_name -> google.protobuf.Duration
+	18, // 9: runink.v1.SliceOrder.key:type_name -> runink.v1.SliceKey
+	19, // 10: runink.v1.SliceOrder.max_age:type_name -> google.protobuf.Duration
+	0,  // 11: runink.v1.StreamService.Stop:input_type -> runink.v1.StopStreamRequest
+	1,  // 12: runink.v1.StreamService.List:input_type -> runink.v1.ListStreamsRequest
+	4,  // 13: runink.v1.StreamService.Compare:input_type -> runink.v1.CompareStreamRequest
+	9,  // 14: runink.v1.StreamService.Release:input_type -> runink.v1.ReleaseStreamRequest
+	11, // 15: runink.v1.StreamService.Delete:input_type -> runink.v1.DeleteStreamRequest
+	13, // 16: runink.v1.StreamService.Attend:input_type -> runink.v1.SliceNews
+	20, // 17: runink.v1.StreamService.Stop:output_type -> runink.v1.Run
+	2,  // 18: runink.v1.StreamService.List:output_type -> runink.v1.ListStreamsResponse
+	7,  // 19: runink.v1.StreamService.Compare:output_type -> runink.v1.CompareStreamResponse
+	10, // 20: runink.v1.StreamService.Release:output_type -> runink.v1.ReleaseStreamResponse
+	12, // 21: runink.v1.StreamService.Delete:output_type -> runink.v1.DeleteStreamResponse
+	14, // 22: runink.v1.StreamService.Attend:output_type -> runink.v1.SliceOrder
+	17, // [17:23] is the sub-list for method output_type
+	11, // [11:17] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_stream_proto_init() }
@@ -1140,7 +1154,7 @@ func file_runink_v1_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_stream_proto_rawDesc), len(file_runink_v1_stream_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

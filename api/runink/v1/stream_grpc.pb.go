@@ -32,7 +32,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // StreamService manages streaming pipelines. The checkpoints of such a pipeline form its stream, from which
-// successive runs resume. It requires state version 3.
+// successive runs resume.
 type StreamServiceClient interface {
 	// Stop makes a run take a final checkpoint, publish it and succeed. The call returns before that has happened. A
 	// run that has not started is cancelled.
@@ -127,7 +127,7 @@ type StreamService_AttendClient = grpc.BidiStreamingClient[SliceNews, SliceOrder
 // for forward compatibility.
 //
 // StreamService manages streaming pipelines. The checkpoints of such a pipeline form its stream, from which
-// successive runs resume. It requires state version 3.
+// successive runs resume.
 type StreamServiceServer interface {
 	// Stop makes a run take a final checkpoint, publish it and succeed. The call returns before that has happened. A
 	// run that has not started is cancelled.

@@ -32,7 +32,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TableService manages the tables that pipelines write to table:// URIs. It requires state version 5.
+// TableService manages the tables that pipelines write to table:// URIs.
 type TableServiceClient interface {
 	// List lists tables without their columns and queries, sorted by herd and name.
 	List(ctx context.Context, in *ListTablesRequest, opts ...grpc.CallOption) (*ListTablesResponse, error)
@@ -132,7 +132,7 @@ func (c *tableServiceClient) Files(ctx context.Context, in *TableFilesRequest, o
 // All implementations must embed UnimplementedTableServiceServer
 // for forward compatibility.
 //
-// TableService manages the tables that pipelines write to table:// URIs. It requires state version 5.
+// TableService manages the tables that pipelines write to table:// URIs.
 type TableServiceServer interface {
 	// List lists tables without their columns and queries, sorted by herd and name.
 	List(context.Context, *ListTablesRequest) (*ListTablesResponse, error)

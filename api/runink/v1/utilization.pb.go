@@ -70,7 +70,7 @@ type GetUtilizationResponse struct {
 	state         protoimpl.MessageState  `protogen:"open.v1"`
 	Cluster       *Utilization            `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                                                 // now
 	Partitions    map[string]*Utilization `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // now, by name; a node counts in each of its partitions
-	History       []*Utilization          `protobuf:"bytes,3,rep,name=history,proto3" json:"history,omitempty"`                                                                                 // means of one step each, oldest first; recorded from state version 4 on
+	History       []*Utilization          `protobuf:"bytes,3,rep,name=history,proto3" json:"history,omitempty"`                                                                                 // means of one step each, oldest first
 	StepSeconds   int64                   `protobuf:"varint,4,opt,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty"`                                                     // length of a step; steps without a sample are omitted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
