@@ -90,7 +90,7 @@ func printChanges(c *cobra.Command, w io.Writer, p *plan.Plan) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row(t, "BLOCK", "STATE", "WHY")
 	for _, x := range last.Changes {
-		if x.State == checkpoint.Lost && x.Why != checkpoint.ColumnRemoved {
+		if x.State == checkpoint.Lost && x.Why != checkpoint.ColumnRemoved || x.Why == checkpoint.ColumnAdded {
 			x.Why += "; a run requires --drop-state " + x.Block
 		}
 		row(t, x.Block, x.State, x.Why)

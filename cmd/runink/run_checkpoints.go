@@ -95,7 +95,7 @@ func (s clusterCheckpoints) changes(ctx context.Context, p *plan.Plan, l checkpo
 func comparisonOf(herd, pipeline string, l checkpoint.Layout) *v1.CompareStreamRequest {
 	req := &v1.CompareStreamRequest{Herd: herd, Name: pipeline}
 	for _, block := range slices.Sorted(maps.Keys(l.States)) {
-		req.States = append(req.States, &v1.BlockLayout{Block: block, Shape: l.States[block].Shape, Fields: l.States[block].Fields})
+		req.States = append(req.States, &v1.BlockLayout{Block: block, Shape: l.States[block].Shape, Fields: l.States[block].Fields, Origins: l.States[block].Origins})
 	}
 	for _, block := range slices.Sorted(maps.Keys(l.Outputs)) {
 		req.Outputs = append(req.Outputs, &v1.OutputLayout{Block: block, Uri: l.Outputs[block].URI, Columns: l.Outputs[block].Columns})

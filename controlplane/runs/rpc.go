@@ -175,6 +175,9 @@ func (m *Manager) specOf(v barn.View, principal string, req *apiv1.SubmitRunRequ
 	if err == nil {
 		err = admission.RequirePlanVersion(s, p, v.StateVersion())
 	}
+	if err == nil && s.Stream != nil && !v.Has(feature.StateOrigins) {
+		s.Stream.Layout.OmitOrigins()
+	}
 	if err == nil {
 		err = admission.PinSystems(m.cfg.Directory, v, s, p, m.cfg.OneNode)
 	}

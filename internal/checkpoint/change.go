@@ -47,6 +47,8 @@ func (s *Stream) blockChanges(l Layout, dropped []string) (all []Change) {
 			c.State = New
 		case old.Shape != current.Shape:
 			c.State, c.Reason = Lost, fmt.Sprintf("the checkpoint has %s, but the pipeline has %s", old.Shape, current.Shape)
+		case changedOrigin(old, current) != "":
+			c.State, c.Reason = Lost, fmt.Sprintf("the values of %s have another definition than those in the checkpoint", changedOrigin(old, current))
 		case slices.Contains(dropped, block):
 			c.State, c.Reason = Lost, "it is listed in --drop-state"
 		}
@@ -68,9 +70,22 @@ func (s *Stream) blockChanges(l Layout, dropped []string) (all []Change) {
 	return all
 }
 
+// changedOrigin returns the first column or parameter that both states depend on and whose origin differs, or "".
+func changedOrigin(old, current plan.State) string {
+	for _, name := range slices.Sorted(maps.Keys(old.Origins)) {
+		if origin, ok := current.Origins[name]; ok && origin != old.Origins[name] {
+			return name
+		}
+	}
+	return ""
+}
+
 // ColumnRemoved is the reason for the only loss that needs no --drop-state: that of a column whose block gains none. No
 // result needs its state, whereas a renamed column would start again from zero.
 const ColumnRemoved = "it was removed from the pipeline"
+
+// ColumnAdded is the reason for a new column of a block that keeps its state.
+const ColumnAdded = "it would lack the earlier rows of open windows and running totals"
 
 func columnChanges(block string, old, current []string) (all []Change) {
 	missing := func(fields []string, field string) bool {
@@ -93,7 +108,7 @@ func columnChanges(block string, old, current []string) (all []Change) {
 	}
 	for _, field := range current {
 		if column := plan.StateColumn(field); indexOf(old, column) < 0 {
-			all = append(all, Change{block + "." + column, New, "it does not include earlier rows, even in open windows and running totals"})
+			all = append(all, Change{block + "." + column, New, ColumnAdded})
 		}
 	}
 	return all
@@ -102,21 +117,21 @@ func columnChanges(block string, old, current []string) (all []Change) {
 // describeChange compares two elements of plan.State.Fields. It does not quote an expr.TypedTree, which users cannot read.
 func describeChange(old, current string) string {
 	if strings.Contains(old+current, "sql_tree(") {
-		return "its expression, the types of its inputs or the language version has changed"
+		return "its expression or the types of its inputs have changed"
 	}
 	return fmt.Sprintf("the checkpoint has %s, but the pipeline has %s", old, current)
 }
 
 // CheckRun validates a run before it is recorded. The run is rejected if a block or column would lose its state and
-// is not listed in dropped. New columns produce warnings, because they do not include earlier rows. So do columns
-// that are only removed.
+// is not listed in dropped, or if a block gains a column and none of its columns is listed. Columns that are only
+// removed produce warnings.
 //
 // dropped may name both blocks and columns. The other methods expect only block names, so CheckRun returns those in
 // blocks.
 func (s *Stream) CheckRun(l Layout, dropped []string) (blocks, warnings []string, err error) {
 	var columns []string
 	for block, state := range s.States {
-		for _, field := range state.Fields {
+		for _, field := range slices.Concat(state.Fields, l.States[block].Fields) {
 			columns = append(columns, block+"."+plan.StateColumn(field))
 		}
 	}
@@ -130,14 +145,29 @@ func (s *Stream) CheckRun(l Layout, dropped []string) (blocks, warnings []string
 		}
 	}
 	for _, c := range changes {
-		if _, isBlock := l.States[c.Block]; c.State == New && !isBlock {
-			warnings = append(warnings, fmt.Sprintf("column %s is new: %s", c.Block, c.Reason))
-		} else if c.Reason == ColumnRemoved && !slices.Contains(dropped, c.Block) {
+		if c.Reason == ColumnRemoved && !slices.Contains(dropped, c.Block) {
 			warnings = append(warnings, fmt.Sprintf("column %s loses its state: %s", c.Block, c.Reason))
 			dropped = append(slices.Clip(dropped), c.Block)
 		}
 	}
-	return blocks, warnings, cmp.Or(s.checkDropped(l, blocks), s.checkIncremental(l, changes), checkLosses(changes, dropped))
+	return blocks, warnings, cmp.Or(s.checkDropped(l, blocks), s.checkIncremental(l, changes), checkLosses(changes, dropped), checkAdditions(changes, dropped))
+}
+
+// checkAdditions rejects a new column whose results would cover other rows than those of the columns beside it. The
+// user accepts that by dropping any column of the block, such as the one that it replaces.
+func checkAdditions(changes []Change, dropped []string) error {
+	block := ""
+	for _, c := range changes {
+		if c.State == Kept {
+			block = c.Block // Its columns follow it.
+		}
+		if c.Reason != ColumnAdded || slices.ContainsFunc(dropped, func(name string) bool { return strings.HasPrefix(name, block+".") }) {
+			continue
+		}
+		return errs.E(errs.Invalid, opResume, "column %s is new: %s", c.Block, c.Reason).
+			WithHint("compute all columns again with --reread, or add --drop-state %s to start only this column from nothing; the checkpoint has not been modified", c.Block)
+	}
+	return nil
 }
 
 // checkIncremental rejects a run in which an incremental step would lack earlier rows, or receive them twice.

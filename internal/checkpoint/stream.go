@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
@@ -73,8 +74,9 @@ func LayoutOf(p *plan.Plan, expand func(string) (string, error)) (l Layout, err 
 	for i := 0; i < len(p.Blocks) && err == nil; i++ {
 		b := &p.Blocks[i]
 		if s := p.StateOf(b); s != nil && b.IsStreaming() {
-			s.Shape, err = expand(s.Shape)
-			l.States[b.Name] = *s
+			if l.States[b.Name], err = expandState(*s, p.OriginsOf(b), expand); err != nil {
+				return l, err
+			}
 		}
 		if !b.Kind.Output() {
 			continue
@@ -90,6 +92,28 @@ func LayoutOf(p *plan.Plan, expand func(string) (string, error)) (l Layout, err 
 		l.Outputs[b.Name] = r
 	}
 	return l, err
+}
+
+// OmitOrigins removes plan.State.Origins, which a replica below state version 6 would not store.
+func (l Layout) OmitOrigins() {
+	for block, s := range l.States {
+		s.Origins = nil
+		l.States[block] = s
+	}
+}
+
+func expandState(s plan.State, origins map[string]string, expand func(string) (string, error)) (_ plan.State, err error) {
+	for column, origin := range origins {
+		if origin, err = expand(origin); err != nil {
+			return s, err
+		}
+		origins[column] = fmt.Sprintf("%.6x", sha256.Sum256([]byte(origin)))
+	}
+	if len(origins) > 0 {
+		s.Origins = origins
+	}
+	s.Shape, err = expand(s.Shape)
+	return s, err
 }
 
 // Limits for each output.

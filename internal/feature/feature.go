@@ -65,8 +65,12 @@ const (
 
 // State version 6.
 const (
-	CheckpointPlans Feature = 6 // a checkpoint references the bundle that wrote it
-	PlanVersion6    Feature = 6 // every control node can read such a plan
+	BackfillRequests  Feature = 6 // a partition records a backfill apart from its other reasons to run, and a change of input files
+	CheckpointPlans   Feature = 6 // a checkpoint references the bundle that wrote it
+	FailedDeadLetters Feature = 6 // a run that fails at its commit keeps its rejected rows
+	JobIDsByTime      Feature = 6 // the job IDs that a recovery skips grow with the age of its state
+	PlanVersion6      Feature = 6 // every control node can read such a plan
+	StateOrigins      Feature = 6 // a checkpoint records how the inputs of its stateful steps are computed
 )
 
 // Version returns the state version that introduced the feature.

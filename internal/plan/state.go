@@ -7,7 +7,7 @@ import (
 )
 
 // State describes what a block stores in checkpoints. After a pipeline is modified, a block reuses its checkpointed
-// state if its name and Shape are unchanged. Entries may be added to or removed from Fields.
+// state if its name, its Shape and the Origins that both versions have are unchanged. Entries may be removed from Fields.
 //
 // Shape and Fields are stored and compared with those of later runs, so their wording must not change.
 type State struct {
@@ -15,6 +15,8 @@ type State struct {
 	Fields []string `json:"fields,omitempty"`
 	// Rows is true if a source may store rows as well as positions.
 	Rows bool `json:"rows,omitempty"`
+	// Origins holds a digest of each entry of Plan.OriginsOf, with the run's parameters. It requires state version 6.
+	Origins map[string]string `json:"origins,omitempty"`
 }
 
 const positionsPrefix = "positions in "

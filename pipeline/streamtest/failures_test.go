@@ -93,7 +93,9 @@ func stoppedWithOpenWindow(t *testing.T) (pipelineDir, *broker) {
 func TestNewStepAndColumnKeepState(t *testing.T) {
 	s, b := stoppedWithOpenWindow(t)
 	extendedDSL := `@step("distinct", key=[key, at], within=1h) @window(time=at)` + "\n\n" + strings.Replace(countingDSL(""), `n="count()"`, `n="count()", since="count()"`, 1)
-	r := s.start(b.plan(s, extendedDSL, "in"), b.options())
+	o := b.options()
+	o.Stream.Dropped = []string{"counts.since"}
+	r := s.start(b.plan(s, extendedDSL, "in"), o)
 	r.await("counts", 1)
 	r.end()
 	s.wantLines("out.jsonl", strings.Replace(countRow("a", 0, 2), "}", `,"since":1}`, 1))
@@ -125,23 +127,25 @@ func TestAggregateColumnIsNotDroppedSilently(t *testing.T) {
 	r.await("counts", 1)
 	r.end()
 	s.wantLines("out.jsonl", strings.Replace(countRow("a", 0, 4), "}", `,"k":1,"since":1}`, 1))
-	wantWarning := func(aboutColumn string) {
+	wantWarnings := func(parts ...string) {
 		t.Helper()
-		if len(log) != 2 {
-			t.Fatalf("got %d warnings, want 2", len(log))
+		if len(log) != len(parts) {
+			t.Fatalf("got %d warnings, want %d", len(log), len(parts))
 		}
-		if got := <-log + <-log; !strings.Contains(got, "saved with other steps") || !strings.Contains(got, aboutColumn) {
-			t.Errorf("want a warning about the steps, and %q:\n%s", aboutColumn, got)
+		for _, part := range parts {
+			if got := <-log; !strings.Contains(got, part) {
+				t.Errorf("got the warning %q, want %q", got, part)
+			}
 		}
 	}
-	wantWarning("column counts.since is new")
+	wantWarnings("saved with other steps")
 
 	b.send("in/0", events("a", 60))
 	o.Stream.Dropped = nil
 	r = s.start(planWith(`n="sum(len(key)+1)", since="count()"`), o)
 	r.await("in", 1)
 	r.end()
-	wantWarning("column counts.k loses its state")
+	wantWarnings("saved with other steps", "column counts.k loses its state")
 }
 
 func TestSumKeepsItsStateWhenItsColumnCanBeNull(t *testing.T) {

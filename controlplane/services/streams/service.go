@@ -98,7 +98,7 @@ func (s *server) Compare(ctx context.Context, req *v1.CompareStreamRequest) (*v1
 	}
 	layout := checkpoint.Layout{States: map[string]plan.State{}, Outputs: map[string]checkpoint.OutputConfig{}}
 	for _, b := range req.States {
-		layout.States[b.Block] = plan.State{Shape: b.Shape, Fields: b.Fields}
+		layout.States[b.Block] = plan.State{Shape: b.Shape, Fields: b.Fields, Origins: b.Origins}
 	}
 	for _, b := range req.Outputs {
 		layout.Outputs[b.Block] = checkpoint.OutputConfig{URI: b.Uri, Columns: b.Columns}
