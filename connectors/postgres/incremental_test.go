@@ -26,7 +26,7 @@ func testIncrementalRead(t *testing.T, s *schema) {
 			run := func(want string) {
 				t.Helper()
 				from := position.At
-				text := connectortest.Continue(t, s, e, &position, func() { s.exec(t, "INSERT INTO growing.t VALUES (9, NULL)") })
+				text := connectortest.Continue(t, s, e, &position, func() {})
 				var got []string
 				for line := range strings.Lines(text) {
 					n, _, _ := strings.Cut(line, ",")

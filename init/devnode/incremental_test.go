@@ -10,10 +10,12 @@ func TestIncrementalLoadReportsMissingRows(t *testing.T) {
 	load := func(where, mode string) string {
 		return m.pipeline("load.dsl", "", "@source(DB, name=in, table=t, resume=true, growing=u)", `@step("filter", where="`+where+`")`, "@sink(DB, name=out, table=c, mode="+mode+")")
 	}
-	m.expect("2 rows of table t are not read", "logs", m.finish(noWarning, load("id > 1", "append")))
+	m.expect("2 rows of table t would not be read.*status [^0]", "watch", m.expect(noWarning, "run", load("id > 1", "append")))
+	m.exec("UPDATE t SET u = id")
+	m.finish(noWarning, load("id > 1", "append"))
 	m.finish(noWarning, load("id>1", "upsert, key=id"))
 	m.finish("with other steps.*--reread", load("id > 0", "append"))
 	m.finish("keeps the rows that the sources no longer have", load("id > 0", "upsert, key=id"), "--reread")
-	m.expect("mode=replace deletes the rows of earlier runs.*status 0", "check", load("id > 0", "replace"))
+	m.expect("replaces the rows of earlier runs.*status [^0]", "check", load("id > 0", "replace"))
 	m.interrupt()
 }

@@ -20,18 +20,23 @@ import (
 type team struct {
 	*devProcess
 	dir, database string
+	exec          func(statements string) // in the database
 }
 
 func newTeam(t *testing.T, schema string) *team {
 	db := servers.StartPostgres(t)
-	m := &team{start(t, nil), t.TempDir(), "postgres://" + db.Address + "/postgres"}
-	conn, err := pgx.Connect(m.ctx, fmt.Sprintf("postgres://%s:%s@%s/postgres", db.User, db.Password, db.Address))
-	if err != nil {
-		t.Fatal(err)
+	m := &team{devProcess: start(t, nil), dir: t.TempDir(), database: "postgres://" + db.Address + "/postgres"}
+	m.exec = func(statements string) {
+		t.Helper()
+		conn, err := pgx.Connect(m.ctx, fmt.Sprintf("postgres://%s:%s@%s/postgres", db.User, db.Password, db.Address))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := conn.PgConn().Exec(m.ctx, statements).ReadAll(); errors.Join(err, conn.Close(m.ctx)) != nil {
+			t.Fatalf("%s: %v", statements, err)
+		}
 	}
-	if _, err := conn.PgConn().Exec(m.ctx, schema).ReadAll(); errors.Join(err, conn.Close(m.ctx)) != nil {
-		t.Fatalf("cannot create the tables: %v", err)
-	}
+	m.exec(schema)
 	t.Setenv("RUNINK_SECRET_DB", db.User+":"+db.Password)
 	m.waitFor(upMessage)
 	m.runCLI("secret", "put", "--herd", "dev", "--file", m.write("secret", os.Getenv("RUNINK_SECRET_DB")), "db")

@@ -60,6 +60,7 @@ type cursorNote struct {
 	Fingerprints fingerprintList   `json:"marks,omitempty"`
 	Generation   string            `json:"generation,omitempty"` // as in Table
 	LastRow      map[string]string `json:"last_row,omitempty"`   // from Table.columnHashes
+	Origin       string            `json:"origin,omitempty"`     // from IncrementalReader.origin
 }
 
 // Continue implements connector.Continuer.
@@ -78,7 +79,7 @@ func (g *IncrementalReader) Continue(ctx context.Context, from connector.Positio
 	if err := g.checkSameTable(ctx, t, oldNote, from.At); err != nil {
 		return nil, from, err
 	}
-	if err := g.warnOfNulls(ctx, t); err != nil {
+	if err := g.checkNoNulls(ctx, t); err != nil {
 		return nil, from, err
 	}
 	upTo, err := t.nthLargest(ctx, cursorRange{}, 0)
@@ -107,16 +108,18 @@ func (g *IncrementalReader) Continue(ctx context.Context, from connector.Positio
 	if len(splits) == 0 {
 		upTo = from.At
 	}
+	nextNote.Origin = g.origin()
 	text, err := json.Marshal(nextNote)
 	return splits, connector.Position{At: upTo, Note: string(text)}, err
 }
 
 const rereadHint = "run the pipeline once with --reread"
 
-func (g *IncrementalReader) warnOfNulls(ctx context.Context, t *Table) error {
+func (g *IncrementalReader) checkNoNulls(ctx context.Context, t *Table) error {
 	count, err := t.queryString(ctx, "SELECT count(*) FROM "+t.From+" WHERE "+t.CursorColumn+" IS NULL")
 	if err == nil && count != "0" {
-		fmt.Fprintf(os.Stderr, "warning: %s rows of %s are not read, because their cursor column %s is null. Give them a value, or use another column in growing=\n", count, g.Location.SourceName(), g.Location.CursorColumn)
+		hint := "give them a value, or use another column in growing=; if they get their value later, read a query= that leaves them out"
+		return connector.Invalid(hint, "%s rows of %s would not be read, because their cursor column %s is null", count, g.Location.SourceName(), g.Location.CursorColumn)
 	}
 	return err
 }

@@ -16,6 +16,9 @@ import (
 // because a table that is rebuilt every night may have a column with the time of the build. It is therefore an error
 // only if most columns of the row at the position differ too. Weaker evidence produces a warning.
 func (g *IncrementalReader) checkSameTable(ctx context.Context, t *Table, note cursorNote, position string) error {
+	if position != "" && note.Origin != "" && note.Origin != g.origin() {
+		return g.checkCopy(ctx, t, note, position)
+	}
 	if position == "" || note.Signature != t.signature() {
 		return nil
 	}
@@ -43,6 +46,27 @@ func (g *IncrementalReader) checkSameTable(ctx context.Context, t *Table, note c
 	}
 	fmt.Fprintf(os.Stderr, "warning: the last %d rows that were read from %s have all changed, and are not read again. If they are new rows that reuse values of %s, %s\n", skipped, source, column, rereadHint)
 	return nil
+}
+
+// origin names what a parameter can select. Names that differ only in a date get the same position.
+func (g *IncrementalReader) origin() string { return g.Location.Database + "." + g.Location.Table }
+
+// checkCopy lets a table continue from the position of another only if it has the rows that were read there.
+func (g *IncrementalReader) checkCopy(ctx context.Context, t *Table, note cursorNote, position string) error {
+	known, skipped, unchanged := note.Fingerprints.byIdentity(), 0, 0
+	err := t.forEachFingerprint(ctx, cursorRange{note.Floor, position}, func(fp fingerprint) {
+		if skipped++; slices.Contains(known[fp.identity], fp.row) {
+			unchanged++
+		}
+	})
+	if err != nil || 2*unchanged > skipped {
+		return err
+	}
+	if first, err := t.nthLargest(ctx, cursorRange{"", position}, 0); err != nil || first == "" { // The position skips nothing.
+		return err
+	}
+	return connector.Invalid(rereadHint+", which reads all of its rows", "%s is not a copy of %s, so the saved position in column %s would skip its own rows",
+		strings.TrimSuffix(g.origin(), "."), strings.TrimSuffix(note.Origin, "."), g.Location.CursorColumn)
 }
 
 // columnHashes returns a hash of each column of a row with the given cursor value, or nothing if there is no such

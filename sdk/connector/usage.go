@@ -32,7 +32,7 @@ type Usage struct {
 	Types map[string]string `json:"types,omitempty"`
 	// KeepsTypes is true if a sink that defines a schema should follow Column.Declared, and not Column.Type.
 	KeepsTypes bool `json:"keeps_types,omitempty"`
-	// Copied names the columns of a sink that hold the unchanged values of a captured table. The sink must not round them.
+	// Copied names the columns of a sink that hold the unchanged values of a database's table. The sink must not round them.
 	Copied []Column `json:"copied,omitempty"`
 	// Releases is a copy of Facts.Releases for a streaming source. It is used by code that has the plan but not the
 	// Facts.

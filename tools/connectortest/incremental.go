@@ -32,7 +32,7 @@ func IncrementalReads(t *testing.T, d Database) {
 	for name, test := range map[string]func(*cursorTest){
 		"late commit": lateCommit, "equal times": equalTimes, "equal times without a key": equalTimesWithoutKey,
 		"concurrent writers": concurrentWriters, "open writer": openWriter, "too late": tooLate, "position without a note": positionWithoutNote,
-		"recreated table": recreatedTable,
+		"recreated table": recreatedTable, "table with another date": tableWithAnotherDate, "null cursor": nullCursor,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := &cursorTest{T: t, Database: d, limits: sqldb.DefaultLimits(), cursorColumn: "id"}
@@ -239,6 +239,26 @@ func recreatedTable(r *cursorTest) {
 			r.want(r.nextRun(), 4)
 		}
 	}
+}
+
+// tableWithAnotherDate applies the position of a table or database to one whose name differs only in a date.
+func tableWithAnotherDate(r *cursorTest) {
+	r.exec(insert(1, 2))
+	r.want(r.nextRun(), 1, 2)
+	saved := r.position
+	saved.Note = strings.Replace(saved.Note, `"origin":"`, `"origin":"20250301_`, 1)
+	r.exec(insert(3))
+	r.position = saved
+	r.want(r.nextRun(), 3)
+	r.exec("UPDATE t SET state = 7")
+	r.position = saved
+	r.wantError("is not a copy of 20250301_")
+}
+
+func nullCursor(r *cursorTest) {
+	r.cursorColumn = "changed"
+	r.exec(insert(1, 2), "UPDATE t SET changed = NULL WHERE id = 2")
+	r.wantError("1 rows of table")
 }
 
 // positionWithoutNote resumes from a position written by an older release, which stored only the cursor column's

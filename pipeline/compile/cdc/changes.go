@@ -92,6 +92,7 @@ func Check(g *graph.Graph, loader *gotypes.Loader, proposed graph.Widenings) {
 			flow.markCopiedColumns(usage)
 		} else if !b.IsStreaming() {
 			widenNested(g, b, usage, proposed)
+			markBatchCopies(b, usage[b])
 		}
 	}
 	for b, u := range usage {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -23,6 +24,35 @@ func (f *changeFlow) markCopiedColumns(usage map[*graph.Block]*connector.Usage) 
 			u.Copied = append(u.Copied, connector.Column{Name: name})
 		}
 	}
+}
+
+// markBatchCopies is like markCopiedColumns for a block of a batch. u is nil unless its connector takes a usage.
+func markBatchCopies(sink *graph.Block, u *connector.Usage) {
+	if u == nil || sink.Kind != plan.KindSink || plan.Scheme(sink.URI) != "postgres" {
+		return
+	}
+	for _, f := range sink.InSchema.Fields {
+		if receivesFromDatabase(sink, f.Name, map[blockColumn]bool{}) {
+			u.Copied = append(u.Copied, connector.Column{Name: f.Name})
+		}
+	}
+}
+
+// receivesFromDatabase reports whether an input column of a block can hold the unchanged values of a database's column.
+func receivesFromDatabase(b *graph.Block, column string, visited map[blockColumn]bool) bool {
+	if visited[blockColumn{b, column}] {
+		return false
+	}
+	visited[blockColumn{b, column}] = true
+	return slices.ContainsFunc(b.Inputs, func(in *graph.Stream) bool {
+		from := in.Block
+		if from.Step == nil || from.InSchema == nil {
+			scheme := plan.Scheme(from.URI)
+			return scheme == "postgres" || scheme == "mysql"
+		}
+		original, isCopy := graph.CopiedColumn(from, column)
+		return isCopy && receivesFromDatabase(from, original, visited)
+	})
 }
 
 // warnOfStoredDeletes warns about an upsert that receives the operation as an ordinary column. A pipeline that renames,

@@ -2,15 +2,12 @@ package lint
 
 import (
 	"cmp"
-	"strings"
 
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// CheckIncrementalReads warns about a sink that replaces its table with only the new rows of a source. That is right
-// for a staging table, so it is not an error.
+// CheckIncrementalReads refuses a sink that would replace the rows of earlier runs with only the new rows of a source.
 func (l *Linter) CheckIncrementalReads() {
 	sourceOf := map[*graph.Block]string{} // an incremental source whose rows reach the block
 	for _, b := range l.Blocks {
@@ -20,13 +17,18 @@ func (l *Linter) CheckIncrementalReads() {
 		if b.Right != nil {
 			sourceOf[b] = cmp.Or(sourceOf[b], sourceOf[b.Right.Block])
 		}
-		switch c := b.Connector; {
-		case c == nil:
-		case c.Resume:
+		if b.Connector != nil && b.Connector.Resume {
 			sourceOf[b] = b.Name
-		case b.Kind == plan.KindSink && c.Options["mode"] == "replace" && sourceOf[b] != "" && !strings.Contains(b.URI, "${"):
-			l.Diags.Add(lang.CodeValue, b.Pos, b.Width(), "source %q reads only new rows, so mode=replace deletes the rows of earlier runs, and empties the table if nothing is new", sourceOf[b]).Warn().
-				WithHint("use mode=append or mode=upsert, or remove resume=true")
 		}
+		isArtifact := b.Connector == nil && b.ManagedTable() == "" // Each run of a cluster has its own.
+		if sourceOf[b] == "" || isArtifact || !b.Replaces() || len(b.TargetParams()) > 0 {
+			continue
+		}
+		hint := "give each run its own target with a parameter, such as ${scheduled}, or remove resume=true"
+		if b.Connector == nil || b.Connector.Options["mode"] != "" {
+			hint = "write mode=append, or remove resume=true"
+		}
+		l.Diags.Add(lang.CodeValue, b.Pos, b.Width(), "source %q reads only new rows, but sink %q replaces the rows of earlier runs, even if nothing is new", sourceOf[b], b.Name).
+			WithHint("%s", hint)
 	}
 }
