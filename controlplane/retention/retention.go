@@ -152,6 +152,13 @@ func set(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 	return nil, nil
 }
 
+// KeepsOnlyCopies reports whether runs that hold the only copy of rows outlast the age limit. An operator who has set that
+// limit may need it for personal data, so it then applies to all runs.
+func KeepsOnlyCopies(r Reader) (bool, error) {
+	s, err := readStored(r)
+	return s.RunSeconds == 0, err
+}
+
 // RunAge returns how long a finished run is kept.
 func (s Settings) RunAge() time.Duration { return duration(s.RunSeconds) }
 

@@ -16,8 +16,10 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -112,10 +114,11 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 	if err != nil {
 		return err
 	}
-	if cmd.Quality, err = m.evaluateQuality(ctx, v, spec); errors.Is(err, errs.Invalid) {
-		return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, lifecycle.Failure{
-			Run: run, Reason: err.Error(), Hint: errs.HintOf(err), Quality: cmd.Quality,
-		}, nil)
+	if cmd.Quality, err = m.evaluateQuality(ctx, v, spec); err == nil {
+		err = m.checkRejections(ctx, v, spec)
+	}
+	if errors.Is(err, errs.Invalid) {
+		return m.failWithDeadLetters(ctx, v, spec, &cmd, err)
 	} else if err != nil {
 		return err
 	}
@@ -163,6 +166,47 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 	}
 	m.log.Info("run succeeded", "run", run)
 	return fault.Hit("runs.commit.after", spec.Herd)
+}
+
+// checkRejections applies quality.CheckRejections. A file output replaces nothing, because each run has its own.
+func (m *Manager) checkRejections(ctx context.Context, r barn.Reader, spec *model.Spec) error {
+	if spec.Stream != nil || !slices.ContainsFunc(spec.Sinks, func(s model.Sink) bool { return s.Rejected }) {
+		return nil
+	}
+	all, err := m.tables.AllSlices(r, spec.ID)
+	if err != nil {
+		return err
+	}
+	totals, hasRejections := map[string]quality.Rejections{}, false
+	for name, c := range sumCounts(all) {
+		totals[name] = quality.Rejections{In: c.In, Out: c.Out, ByKind: c.Rejected, Why: c.TopReason}
+		hasRejections = hasRejections || c.Out == 0 && len(c.Rejected) > 0
+	}
+	if !hasRejections {
+		return nil
+	}
+	p, err := m.plan(ctx, "check rejected rows", spec.BundleDigest)
+	if err != nil {
+		return err
+	}
+	return quality.CheckRejections(p, totals, func(b *plan.Block) bool { return b.Connector != nil || b.ManagedTable() != "" })
+}
+
+// failWithDeadLetters fails a run whose slices have all succeeded. Its rejected rows usually explain why, so they stay.
+func (m *Manager) failWithDeadLetters(ctx context.Context, v barn.View, spec *model.Spec, cmd *lifecycle.Manifest, cause error) error {
+	failure := lifecycle.Failure{Run: spec.ID, Reason: cause.Error(), Hint: errs.HintOf(cause), Quality: cmd.Quality}
+	for _, p := range cmd.Parts {
+		isDeadLetters := slices.ContainsFunc(spec.Sinks, func(s model.Sink) bool { return s.Block == p.Block && s.Rejected })
+		if !isDeadLetters || p.Rows == 0 || !v.Has(feature.FailedDeadLetters) {
+			continue
+		}
+		if err := m.cfg.Blobs.EnsureDurable(ctx, p.Digest); err == nil {
+			failure.DeadLetters = append(failure.DeadLetters, p)
+		} else if !errors.Is(err, errs.NotFound) { // A lost part must not keep the run from ending.
+			return errs.Wrap("keep rejected rows", err)
+		}
+	}
+	return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, failure, nil)
 }
 
 func (m *Manager) lineage(ctx context.Context, r barn.Reader, spec *model.Spec, cmd *lifecycle.Manifest) (json.RawMessage, error) {

@@ -150,27 +150,22 @@ func (l *runIndex) page(ctx context.Context, b *barn.Barn, v barn.View, q listQu
 	return ids, v, nil
 }
 
-// oldest returns up to limit finished runs, oldest first, and the total number of finished runs.
-func (l *runIndex) oldest(ctx context.Context, b *barn.Barn, v barn.View, limit int) (ids []string, total int, _ barn.View, err error) {
+// finished returns the finished runs, oldest first.
+func (l *runIndex) finished(ctx context.Context, b *barn.Barn, v barn.View) (ids []string, _ barn.View, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if v, err = l.advance(ctx, b, v); err != nil {
-		return nil, 0, v, err
-	}
-	for _, phase := range []string{model.RunSucceeded, model.RunFailed, model.RunCancelled} {
-		if set := l.sets[listKey{"", phase}]; set != nil {
-			total += set.Len()
-		}
+		return nil, v, err
 	}
 	if set := l.sets[listKey{}]; set != nil {
 		set.Reverse(func(key string) bool {
 			if id := runOfNewest(key); isFinal(l.runs[id].phase) {
 				ids = append(ids, id)
 			}
-			return len(ids) < limit
+			return true
 		})
 	}
-	return ids, total, v, nil
+	return ids, v, nil
 }
 
 // run refreshes the index periodically until ctx is done, so that a list request has only a few new events to apply.

@@ -1,8 +1,10 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -20,19 +22,20 @@ const (
 // leader. lineage returns up to limit of the oldest lineage records from before the given time.
 func (m *Manager) EnforceRetention(ctx context.Context, lineage func(r barn.Reader, before time.Time, limit int) ([]string, error)) error {
 	var runCutoff, lineageCutoff retention.Cutoff
+	var keeper outputKeeper
 	for {
 		select {
 		case <-time.After(m.cfg.TimeScale.Apply(retentionInterval)):
 		case <-ctx.Done():
 			return nil
 		}
-		if err := m.retainOnce(ctx, time.Now(), &runCutoff, &lineageCutoff, lineage); err != nil && ctx.Err() == nil {
+		if err := m.retainOnce(ctx, time.Now(), &keeper, &runCutoff, &lineageCutoff, lineage); err != nil && ctx.Err() == nil {
 			m.log.Warn("cannot delete old runs", "err", err)
 		}
 	}
 }
 
-func (m *Manager) retainOnce(ctx context.Context, now time.Time, runCutoff, lineageCutoff *retention.Cutoff, lineage func(barn.Reader, time.Time, int) ([]string, error)) error {
+func (m *Manager) retainOnce(ctx context.Context, now time.Time, keeper *outputKeeper, runCutoff, lineageCutoff *retention.Cutoff, lineage func(barn.Reader, time.Time, int) ([]string, error)) error {
 	v, err := m.localView(ctx)
 	if err != nil {
 		return err
@@ -43,20 +46,14 @@ func (m *Manager) retainOnce(ctx context.Context, now time.Time, runCutoff, line
 	}
 	skew := m.aheadOfCluster() // so that a fast, uncorrected clock does not delete anything early
 	cutoff, byAge := runCutoff.At(now, saturatingAdd(settings.RunAge(), skew))
-	for {
-		expired, err := m.oldRuns(ctx, settings.Runs, cutoff, byAge)
-		if err != nil {
+	expired, err := m.oldRuns(ctx, keeper, settings.Runs, cutoff, byAge)
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(expired, deleteBatchSize) {
+		deletion := lifecycle.Deletion{Runs: batch, ByRetention: true, FreeSpace: m.cfg.Barn.IsAnyDiskLow()}
+		if err := m.propose(ctx, lifecycle.Principal, lifecycle.CmdDelete, "", true, deletion, nil); err != nil {
 			return err
-		}
-		var deleted lifecycle.Deleted
-		if len(expired) > 0 {
-			deletion := lifecycle.Deletion{Runs: expired, ByRetention: true, FreeSpace: m.cfg.Barn.IsAnyDiskLow()}
-			if err := m.propose(ctx, lifecycle.Principal, lifecycle.CmdDelete, "", true, deletion, &deleted); err != nil {
-				return err
-			}
-		}
-		if deleted.Runs < deleteBatchSize {
-			break
 		}
 	}
 	if cutoff, byAge = lineageCutoff.At(now, saturatingAdd(settings.LineageAge(), skew)); !byAge {
@@ -83,27 +80,45 @@ func saturatingAdd(age, extra time.Duration) time.Duration {
 }
 
 // oldRuns returns the finished runs that exceed the count limit, oldest first. If byAge is set, it also returns the
-// runs that ended before the given time.
-func (m *Manager) oldRuns(ctx context.Context, maxRuns int64, cutoff time.Time, byAge bool) ([]string, error) {
+// runs that ended before the given time. Runs that hold the only copy of rows do not count.
+func (m *Manager) oldRuns(ctx context.Context, keeper *outputKeeper, maxRuns int64, cutoff time.Time, byAge bool) (expired []string, _ error) {
 	v, err := m.localView(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ids, total, v, err := m.index.oldest(ctx, m.cfg.Barn, v, deleteBatchSize)
+	ids, v, err := m.index.finished(ctx, m.cfg.Barn, v)
 	if err != nil {
 		return nil, err
 	}
-	for i, id := range ids {
-		if int64(total-i) > maxRuns {
-			continue
-		}
-		st, err := m.tables.State(v, id)
+	tooOld := 0
+	for ; byAge && tooOld < len(ids); tooOld++ {
+		st, err := m.tables.State(v, ids[tooOld])
 		if err != nil {
 			return nil, err
 		}
-		if !byAge || !st.Ended.Before(cutoff) {
-			return ids[:i], nil
+		if !st.Ended.Before(cutoff) {
+			break
 		}
 	}
-	return ids, nil
+	if tooOld == 0 && int64(len(ids)) <= maxRuns {
+		return nil, nil
+	}
+	kept, keptErr := m.keptRuns(ctx, v, keeper, ids)
+	outlastsAge, settingErr := retention.KeepsOnlyCopies(v)
+	if err := cmp.Or(keptErr, settingErr); err != nil {
+		return nil, err
+	}
+	excess := int64(len(ids)-len(kept)) - maxRuns
+	for i, id := range ids {
+		if kept[id] && (outlastsAge || i >= tooOld) {
+			continue
+		}
+		if i < tooOld || excess > 0 {
+			expired = append(expired, id)
+		}
+		if !kept[id] {
+			excess--
+		}
+	}
+	return expired, nil
 }

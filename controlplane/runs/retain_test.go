@@ -3,6 +3,7 @@ package runs
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 func addCancelledRun(m *runstest.Machine, t *testing.T, id string) {
@@ -77,13 +79,59 @@ func TestRetention(t *testing.T) {
 		after time.Duration
 		want  int
 	}{{0, 101}, {30 * time.Minute, 101}, {time.Hour, 101}, {2*time.Hour + time.Minute, 1}} {
-		if err := mgr.retainOnce(t.Context(), now.Add(step.after), &runs, &records, lineage); err != nil {
+		if err := mgr.retainOnce(t.Context(), now.Add(step.after), &outputKeeper{}, &runs, &records, lineage); err != nil {
 			t.Fatal(err)
 		}
 		if got := remainingRuns(); len(got) != step.want || !slices.Contains(got, "a-live") || slices.Contains(got, "r002") {
 			t.Errorf("after %v: got %d runs (%v), want %d, including a-live but not r002", step.after, len(got), got, step.want)
 		}
 	}
+}
+
+func TestRetentionKeepsTheOnlyCopyOfRows(t *testing.T) {
+	m := runstest.New(t)
+	mgr := New(Config{Barn: m.Barn, Directory: runstest.Directory()})
+	p := &plan.Plan{Blocks: []plan.Block{
+		{Name: "file", Kind: plan.KindSink, URI: "file://out.csv"},
+		{Name: "log", Kind: plan.KindSink, URI: "table://log", Appends: true},
+		{Name: "table", Kind: plan.KindSink, URI: "table://t"},
+		{Name: "dlq", Kind: plan.KindDLQ, URI: "file://rejected.jsonl"},
+	}}
+	keeper, want := &outputKeeper{runs: map[string]keptOutput{}}, []string{}
+	for i, r := range []struct {
+		spec    model.Spec
+		outputs []string
+		isKept  bool
+	}{
+		{model.Spec{Name: "daily", Params: map[string]string{"partition": "1"}}, []string{"file"}, false},
+		{model.Spec{Name: "daily", Params: map[string]string{"partition": "2"}}, []string{"file"}, true},
+		{model.Spec{Name: "daily", Params: map[string]string{"partition": "1"}}, []string{"file"}, true},
+		{model.Spec{Name: "load", Slices: []model.SliceSpec{{Resume: true}}}, []string{"file"}, true},
+		{model.Spec{Name: "load", Slices: []model.SliceSpec{{Resume: true}}}, []string{"file"}, true},
+		{model.Spec{Name: "append"}, []string{"log", "dlq"}, true},
+		{model.Spec{Name: "append"}, []string{"log"}, false},
+		{model.Spec{Name: "replace"}, []string{"table", "dlq"}, false},
+		{model.Spec{Name: "replace"}, []string{"table", "dlq"}, true},
+	} {
+		id, st := fmt.Sprint("r", i), model.State{}
+		for _, block := range r.outputs {
+			st.Outputs = append(st.Outputs, model.Output{Block: block, Parts: []model.Part{{Rows: 1}}})
+		}
+		addCancelledRun(m, t, id)
+		if keeper.runs[id] = keptOutputOf(&r.spec, &st, p); !r.isKept {
+			want = append(want, id)
+		}
+	}
+	expect := func(maxRuns int64, byAge bool, want []string) {
+		t.Helper()
+		if got, err := mgr.oldRuns(t.Context(), keeper, maxRuns, time.Now().Add(time.Hour), byAge); err != nil || !slices.Equal(got, want) {
+			t.Errorf("with %d runs and byAge = %v, retention deletes %v, %v; want %v", maxRuns, byAge, got, err, want)
+		}
+	}
+	expect(1, false, want[:len(want)-1])
+	expect(100, true, want)
+	m.Must(t, retention.CmdSet, retention.Change{RunSeconds: new(int64(3600))})
+	expect(100, true, slices.Sorted(maps.Keys(keeper.runs)))
 }
 
 // A retention age of "forever" must not overflow when the leader's clock is ahead.

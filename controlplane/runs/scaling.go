@@ -128,7 +128,7 @@ func hasCheckedSink(spec *model.Spec, st *model.State, region int) bool {
 		return false
 	}
 	discards := st.Final() || st.Abort != nil && st.Abort.IsDiscarding
-	return len(st.Outputs) > 0 || discards && spec.MayHaveStaged(st, spec.Slices[at].Publish)
+	return st.HasCommitted() || discards && spec.MayHaveStaged(st, spec.Slices[at].Publish)
 }
 
 // isResized reports whether one of a region's earlier epochs ended only to be resized.

@@ -207,9 +207,14 @@ func (r *Run) rejectError(by *block, source string, rej *sdk.Reject, showDetails
 	if r.job.Plan.Stream != nil { // For rows that go to a table replica, adding a @dlq is not enough to divert them.
 		remedy = "change the pipeline to accept the row; to continue without it, give this block on_error=dlq and a @dlq, or on_error=skip"
 	}
+	if slices.ContainsFunc(r.job.Plan.Blocks, func(b plan.Block) bool { return b.Kind == plan.KindDLQ }) && r.job.Plan.Stream == nil {
+		remedy += "; a standalone @dlq takes no rows of a block that has on_error=fail, or whose rows exclude others, as in NOT IN"
+	}
 	err := errs.E(errs.Invalid, "reject row", "%s", reason)
 	if rej.Err != nil && showDetails {
 		err = errs.E(errs.Invalid, "reject row", "%s: %w", reason, rej.Err)
+	} else if failure := r.conversionFailure(by, rej); failure != "" {
+		err = errs.E(errs.Invalid, "reject row", "%s: %s", reason, failure)
 	}
 	if rej.Origin.Offset >= 0 {
 		unit := "byte"

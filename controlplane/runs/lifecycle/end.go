@@ -56,6 +56,8 @@ type Failure struct {
 	Reason  string           `json:"reason"`
 	Hint    string           `json:"hint,omitempty"`
 	Quality []quality.Result `json:"quality,omitempty"`
+	// DeadLetters become the run's only outputs. They require feature.FailedDeadLetters.
+	DeadLetters []model.Part `json:"dead_letters,omitempty"`
 }
 
 func (h Hooks) failRun(tx *barn.Tx, m barn.Meta, p Failure) (none, error) {
@@ -65,10 +67,29 @@ func (h Hooks) failRun(tx *barn.Tx, m barn.Meta, p Failure) (none, error) {
 		return none{}, err
 	}
 	a.st.Quality = p.Quality
+	if err := a.keepDeadLetters(p.DeadLetters); err != nil {
+		return none{}, err
+	}
 	if err := a.endRun(model.RunFailed, p.Reason, p.Hint); err != nil {
 		return none{}, err
 	}
 	return none{}, a.save()
+}
+
+func (a *runAttempts) keepDeadLetters(parts []model.Part) error {
+	if len(parts) == 0 || a.st.Phase != model.RunCommitting {
+		return nil
+	}
+	spec, err := a.tables.Spec(a.tx, a.run)
+	if err != nil {
+		return err
+	}
+	a.st.HasOnlyDeadLetters = true
+	for _, part := range parts {
+		o := outputOf(spec, &a.st, part.Block)
+		o.Parts = append(o.Parts, part)
+	}
+	return nil
 }
 
 // Eviction is the payload of CmdEvict, which moves a region.

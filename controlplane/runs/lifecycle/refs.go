@@ -36,6 +36,11 @@ func (a *runAttempts) dropPartRefs() error {
 		}
 	}
 	a.releaseHolds()
+	for _, o := range a.st.Outputs {
+		for _, p := range o.Parts {
+			artifacts.Ref(a.tx, p.Digest, a.run)
+		}
+	}
 	return a.restoreInputRefs()
 }
 

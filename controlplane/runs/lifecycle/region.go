@@ -468,7 +468,7 @@ func (a *runAttempts) finishRun(phase, reason, hint string) error {
 	if err := a.stopAllRegions(); err != nil {
 		return err
 	}
-	if len(a.st.Outputs) > 0 {
+	if a.st.HasCommitted() {
 		return a.dropManifests() // committed outputs are kept
 	}
 	return a.dropPartRefs()

@@ -72,6 +72,8 @@ type State struct {
 	Hint    string        `json:"hint,omitempty"`
 	Regions []RegionState `json:"regions"`
 	Outputs []Output      `json:"outputs,omitempty"` // set by the commit
+	// HasOnlyDeadLetters is set if the run has failed instead of committing, and Outputs holds its rejected rows.
+	HasOnlyDeadLetters bool `json:"only_dead_letters,omitempty"`
 	// Quality holds the results of the quality rules. It is set when the run commits, or when it fails because of a
 	// rule.
 	Quality []quality.Result `json:"quality,omitempty"`
@@ -300,3 +302,6 @@ type Position struct {
 	Size   int64  `json:"size,omitempty"`
 	Run    string `json:"run,omitempty"`
 }
+
+// HasCommitted reports whether the run has committed rows for its sinks.
+func (s *State) HasCommitted() bool { return len(s.Outputs) > 0 && !s.HasOnlyDeadLetters }

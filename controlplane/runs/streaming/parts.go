@@ -1,6 +1,7 @@
 package streaming
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -55,12 +56,14 @@ func (c *Coordinator) mergeOutputs(ctx context.Context, spec *model.Spec, cutoff
 	if err != nil || len(st.Outputs) == 0 || st.Final() {
 		return err
 	}
-	settings, err := retention.Read(v)
+	settings, settingsErr := retention.Read(v)
+	keepsParts, err := retention.KeepsOnlyCopies(v)
+	err = cmp.Or(settingsErr, err)
 	expiry, byAge := cutoff.At(time.Now(), settings.RunAge())
 	for i := 0; i < len(st.Outputs) && err == nil; i++ {
 		parts := st.Outputs[i].Parts
 		j := lifecycle.JoinPartsRequest{Run: spec.ID, Block: st.Outputs[i].Block}
-		for byAge && len(j.Old) < len(parts) && parts[len(j.Old)].Added < expiry.Unix() {
+		for byAge && !keepsParts && len(j.Old) < len(parts) && parts[len(j.Old)].Added < expiry.Unix() {
 			j.Old = parts[:len(j.Old)+1]
 		}
 		if len(j.Old) == 0 {

@@ -25,7 +25,7 @@ func (w *sweep) reportStagedSinks(spec *model.Spec, st *model.State, p *plan.Pla
 				return err
 			}
 		}
-		if len(st.Outputs) == 0 || sink.KeepsCopy {
+		if !st.HasCommitted() || sink.KeepsCopy {
 			continue
 		}
 		if err := w.reportPublished(spec, sink, b, schema); err != nil {
