@@ -1,61 +1,141 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+
+	"github.com/mattn/go-isatty"
+
+	"google.golang.org/protobuf/proto"
 )
 
+// backfillFlags holds the flags of `runink backfill`.
+type backfillFlags struct {
+	req                      v1.BackfillRequest
+	partition                string
+	wait, dryRun, yes, stops bool
+}
+
 func newBackfillCmd() *cobra.Command {
-	req := &v1.BackfillRequest{}
-	var partition string
-	var waits bool
+	f := &backfillFlags{}
 	c := newScheduleActionCmd("backfill", "Run a range of a pipeline's partitions", func(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
-		if partition != "" && req.From+req.To != "" || partition == "" && !req.OnlyFailed && (req.From == "" || req.To == "") {
-			return errs.E(errs.Invalid, c.CommandPath(), "name either one partition or a range").WithHint("pass --partition 2026-03-10, --from 2026-03-01 --to 2026-03-31, or --failed")
+		if f.stops {
+			return stopBackfill(c, cl, s)
 		}
-		req.Herd, req.Name, req.From, req.To = s.Herd, s.Name, cmp.Or(partition, req.From), cmp.Or(partition, req.To)
-		resp, err := cl.Backfill(c.Context(), req)
-		if err != nil {
-			return withRangeFlag(err, partition != "")
-		}
-		if s.State != "active" {
-			fmt.Fprintf(c.ErrOrStderr(), "warning: the schedule is %s, so nothing runs before `runink schedule resume %s`\n", s.State, s.Name)
-		}
-		err = emit(c, resp, func(w io.Writer) {
-			if resp.Partitions == 0 {
-				fmt.Fprintf(w, "no partition of %s to run\n", s.Name)
-				return
-			}
-			fmt.Fprintf(w, "partitions of %s to run, from %s to %s: %d\n", s.Name, resp.First, resp.Last, resp.Partitions)
-		})
-		if err != nil || !waits || resp.Partitions == 0 {
-			return err
-		}
-		return awaitBackfill(c.Context(), c.ErrOrStderr(), cl, s, resp)
+		return f.start(c, cl, s)
 	})
 	c.Long = `Run partitions of a pipeline with @partitioned again, or for the first time. The pipeline must have been added
 with "runink schedule add" or "runink apply". The cluster runs them oldest first, and then the partitions of other pipelines that depend
-on them. Follow them with "runink schedule partitions".`
+on them. Follow them with "runink schedule partitions". On a terminal, the command shows the number of partitions and asks first.`
 	c.Example = "  runink backfill trips --from 2026-03-01 --to 2026-03-30 --parallel 4\n  runink backfill trips --partition 2026-03-10 --wait"
 	fl := c.Flags()
-	fl.StringVar(&partition, "partition", "", "the only partition to run, by its name or a date")
-	fl.StringVar(&req.From, "from", "", "first partition, by its name or a date")
-	fl.StringVar(&req.To, "to", "", "last partition, by its name or a date")
-	fl.Int32Var(&req.Parallel, "parallel", 1, "number of partitions that may run at a time")
-	fl.BoolVar(&req.OnlyFailed, "failed", false, "run only the partitions whose last run has failed; the range is then optional")
-	fl.BoolVar(&waits, "wait", false, "wait until the range has run, and fail if a partition in it has failed")
+	fl.StringVar(&f.partition, "partition", "", "the only partition to run, by its name or a date")
+	fl.StringVar(&f.req.From, "from", "", "first partition, by its name or a date")
+	fl.StringVar(&f.req.To, "to", "", "last partition, by its name or a date")
+	fl.Int32Var(&f.req.Parallel, "parallel", 1, "number of partitions that may run at a time")
+	fl.BoolVar(&f.req.OnlyFailed, "failed", false, "run only the partitions whose last run has failed; the range is then optional")
+	fl.BoolVar(&f.req.OnlyStale, "stale", false, "run only the partitions that ran before an input file changed; the range is then optional")
+	fl.BoolVar(&f.wait, "wait", false, "wait until the range has run, and fail if a partition in it has failed")
+	fl.BoolVar(&f.dryRun, "dry-run", false, "only show the number of partitions")
+	fl.BoolVar(&f.yes, "yes", false, "do not ask")
+	fl.BoolVar(&f.stops, "stop", false, "withdraw the partitions of the pipeline's backfills that have not started")
+	for _, name := range []string{"partition", "from", "to", "parallel", "failed", "stale", "wait", "dry-run"} {
+		c.MarkFlagsMutuallyExclusive("stop", name)
+	}
 	addClientFlags(c)
 	addOutputFlag(c)
 	return c
+}
+
+func (f *backfillFlags) start(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+	req := &f.req
+	needsRange := !req.OnlyFailed && !req.OnlyStale
+	if f.partition != "" && req.From+req.To != "" || f.partition == "" && needsRange && (req.From == "" || req.To == "") {
+		return errs.E(errs.Invalid, c.CommandPath(), "name either one partition or a range").WithHint("pass --partition 2026-03-10, --from 2026-03-01 --to 2026-03-31, --failed or --stale")
+	}
+	req.Herd, req.Name, req.From, req.To = s.Herd, s.Name, cmp.Or(f.partition, req.From), cmp.Or(f.partition, req.To)
+	resp, err := f.request(c, cl)
+	if err != nil {
+		return withRangeFlag(err, f.partition != "")
+	}
+	if s.State != "active" {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: the schedule is %s, so nothing runs before `runink schedule resume %s`\n", s.State, s.Name)
+	}
+	if resp.InOrder && req.Parallel > 1 {
+		fmt.Fprintf(c.ErrOrStderr(), "note: %s reads its own output, so its partitions run one at a time\n", s.Name)
+	}
+	err = emit(c, resp, func(w io.Writer) { fmt.Fprintln(w, describeBackfill(s.Name, resp)) })
+	if err != nil || !f.wait || f.dryRun || resp.Partitions == 0 {
+		return err
+	}
+	return awaitBackfill(c.Context(), c.ErrOrStderr(), cl, s, resp)
+}
+
+// request starts the backfill, unless this is a dry run or the user declines.
+func (f *backfillFlags) request(c *cobra.Command, cl v1.ScheduleServiceClient) (*v1.BackfillResponse, error) {
+	if f.dryRun {
+		return cl.PreviewBackfill(c.Context(), &f.req)
+	}
+	if in, ok := c.InOrStdin().(*os.File); ok && isatty.IsTerminal(in.Fd()) && !f.yes {
+		preview, err := cl.PreviewBackfill(c.Context(), proto.CloneOf(&f.req))
+		if err != nil {
+			return nil, err
+		}
+		if err := confirmBackfill(c, f.req.Name, preview); err != nil {
+			return nil, err
+		}
+	}
+	return cl.Backfill(c.Context(), &f.req)
+}
+
+func confirmBackfill(c *cobra.Command, name string, preview *v1.BackfillResponse) error {
+	if preview.Partitions <= 1 {
+		return nil
+	}
+	fmt.Fprintf(c.ErrOrStderr(), "%s\nStart them? [yes/no] ", describeBackfill(name, preview))
+	line, err := bufio.NewReader(c.InOrStdin()).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return errs.E(errs.Invalid, "backfill", "%w", err)
+	}
+	if answer := strings.ToLower(strings.TrimSpace(line)); answer != "yes" && answer != "y" {
+		return errs.E(errs.Invalid, "backfill", "nothing was started").WithHint("answer yes, or add --yes")
+	}
+	return nil
+}
+
+func describeBackfill(name string, r *v1.BackfillResponse) string {
+	if r.Partitions == 0 {
+		return "no partition of " + name + " to run"
+	}
+	return fmt.Sprintf("partitions of %s to run, from %s to %s: %d", name, r.First, r.Last, r.Partitions)
+}
+
+func stopBackfill(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+	resp, err := cl.StopBackfill(c.Context(), &v1.StopBackfillRequest{Herd: s.Herd, Name: s.Name})
+	if err != nil {
+		return err
+	}
+	return emit(c, resp, func(w io.Writer) {
+		fmt.Fprintf(w, "partitions of %s that no longer run: %d\n", s.Name, resp.Withdrawn)
+		if resp.Running > 0 {
+			fmt.Fprintf(w, "already running: %d; `runink stop RUN` ends a run\n", resp.Running)
+		}
+		if resp.Pending > 0 {
+			fmt.Fprintf(w, "still to run, because their time has come or their inputs have changed: %d; `runink schedule pause %s` holds them\n", resp.Pending, s.Name)
+		}
+	})
 }
 
 // withRangeFlag replaces the request's field from or to in an error with the flag that has set it.
@@ -81,14 +161,14 @@ func awaitBackfill(ctx context.Context, log io.Writer, cl v1.ScheduleServiceClie
 		for _, p := range resp.Partitions {
 			if p.State == "failed" {
 				failed = append(failed, p)
-			} else {
+			} else if p.State != "stale" {
 				remaining = append(remaining, p)
 			}
 		}
 		switch {
 		case len(remaining) == 0 && len(failed) == 0:
 			return nil
-		case len(remaining) == 0:
+		case len(remaining) == 0, r.InOrder && len(failed) > 0 && failed[0].Name < remaining[0].Name:
 			return errs.E(errs.Invalid, "backfill", "%d of the partitions failed; the first is %s: %s", len(failed), failed[0].Name, failed[0].Reason).
 				WithHint("correct the cause, and repeat the command with --failed")
 		}

@@ -63,7 +63,7 @@ func checkTables(r barn.Reader, spec *model.Spec, p *plan.Plan, opts submitOptio
 	return append(warnings, more...), err
 }
 
-// warnOfPartitionedSources tells a partitioned run that its input is incomplete, and a schedule that it does not follow all of it.
+// warnOfPartitionedSources tells a partitioned run that its input is incomplete, and a schedule that it repeats all its work.
 func warnOfPartitionedSources(r barn.Reader, spec *model.Spec, p *plan.Plan, isSchedule bool) (warnings []string, _ error) {
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
@@ -75,8 +75,8 @@ func warnOfPartitionedSources(r barn.Reader, spec *model.Spec, p *plan.Plan, isS
 		case err != nil:
 			return nil, err
 		case t.Layout == nil:
-		case isSchedule && b.Range == nil && p.Schedule != nil && slices.Contains(p.Schedule.On, t.Table):
-			warnings = append(warnings, "each run reads all partitions of table "+t.Table+", but only those that overlap its own delay it, or make it run again")
+		case isSchedule && p.PartitionInputs.ReachIn(t.Table, t.Layout.Column).After == plan.UnlimitedReach:
+			warnings = append(warnings, "each run may read all later partitions of table "+t.Table+", so each new one makes all earlier runs repeat; compare "+t.Layout.Column+" itself with the bounds of the partition")
 		case !isSchedule && b.Range != nil:
 			missing, err := t.FirstMissing(r, spec.Params)
 			if err != nil {
@@ -169,6 +169,9 @@ func (m *Manager) TableFiles(r barn.Reader, node, run, block string) ([]metastor
 		return nil, denied
 	}
 	read := spec.TableReads[i]
+	if read.IsAbsent() {
+		return nil, nil
+	}
 	t, err := metastore.Read(r, metastore.NameIn(spec.Herd, read.Table))
 	if err != nil {
 		return nil, err

@@ -37,10 +37,13 @@ func TestTaxiProject(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.write("data/trips.csv", strings.Replace(string(trips), "2450.00", "24.50", 1))
-	m.expect("^~ taxi.load.trips has a new copy of trips.csv .* 1 change exit status 0", "apply", m.dir, "--target", "dev")
+	m.expect("^~ taxi.load.trips has a new copy of trips.csv, so its partitions are stale .* 1 change exit status 0", "apply", m.dir, "--target", "dev")
 	m.expect("status 0", "backfill", "trips", "--partition", "2026-03-10", "--wait")
 	awaitQueens("12.5")
 	m.expect(`RUN BY 5 \S+ \S+ overwrite 2026-03-09 `, "table", "history", "trips_by_week")
+	m.expect("2026-03-09 stale .* 2026-03-10 succeeded", "schedule", "partitions", "trips")
+	m.expect("from 2026-03-02 to 2026-03-31: 29 exit status 0", "backfill", "trips", "--stale", "--dry-run")
+	m.expect("that no longer run: 0 exit status 0", "backfill", "trips", "--stop")
 
 	m.runCLI("herd", "put", "prod")
 	m.expect("^taxi.load.trips: 2 partitions, 6 rows to trips warning: table trips lacks partition 2026-03-02, .* taxi.marts.weekly: 2 partitions, 6 rows to trips_by_week taxi.marts.tips: 0 rows to tips exit status 0",

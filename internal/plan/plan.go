@@ -56,6 +56,8 @@ type Plan struct {
 	Definitions map[string]string `json:"definitions,omitempty"`
 	// Partitioned is nil unless each run processes an interval of time.
 	Partitioned *Partitioning `json:"partitioned,omitempty"`
+	// PartitionInputs is for the schedule of a partitioned pipeline.
+	PartitionInputs PartitionInputs `json:"partition_inputs,omitzero"`
 
 	// Stream is nil if every source is bounded.
 	Stream *Stream `json:"stream,omitempty"`

@@ -45,6 +45,7 @@ func (s *scenario) buildPlan() *plan.Plan {
 	}
 	s.addAnnotationOutput(p)
 	s.findReadRanges(p)
+	p.PartitionInputs = s.partitionInputs(p)
 	unknownOrigin := p.SuspectedPII()
 	s.warnOfUnknownOrigin(unknownOrigin)
 	s.markAnnotationPII(p, unknownOrigin)

@@ -116,7 +116,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 				continue
 			}
 			if b.ManagedTable() != "" && inputByBlock[b.Name] == nil {
-				s.TableReads = append(s.TableReads, model.TableRead{Block: b.Name, Table: b.ManagedTable(), Version: b.TableVersion, Columns: b.TableColumns, Range: b.Range})
+				s.TableReads = append(s.TableReads, model.TableRead{Block: b.Name, Table: b.ManagedTable(), Version: b.TableVersion, Columns: b.TableColumns, Range: b.Range, MayBeAbsent: p.MayLackTable(&b, s.Params)})
 				continue
 			}
 			if !isSupported {

@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -45,6 +46,10 @@ func CheckUnread(r barn.Reader, op string, n Name) error {
 func Resolve(r barn.Reader, run *model.Spec) (reads []model.TableRead, bytes int64, _ error) {
 	for _, read := range run.TableReads {
 		t, err := Read(r, NameIn(run.Herd, read.Table))
+		if read.MayBeAbsent && errors.Is(err, errs.NotFound) {
+			reads = append(reads, read)
+			continue
+		}
 		if err := cmp.Or(err, t.Definition.CheckStored("", t.Table)); err != nil {
 			return nil, 0, errs.Wrap("source "+read.Block, err)
 		}
@@ -88,6 +93,9 @@ func Pin(tx *barn.Tx, run *model.Spec) error {
 	}
 	run.TableReads = reads
 	for _, read := range reads {
+		if read.IsAbsent() {
+			continue
+		}
 		prefix, own := NameIn(run.Herd, read.Table).key()+"/", pin{run.ID, read.Version, read.Version}
 		all, err := pins.List(tx, prefix)
 		if err != nil {

@@ -13,6 +13,9 @@ const maxWriters = 20
 // Writers returns the runs whose rows a source of a run reads: at most maxWriters of them, the latest versions or partitions first. An
 // append whose version has expired is left out.
 func Writers(r barn.Reader, run *model.Spec, read model.TableRead) (runs []string, _ error) {
+	if read.IsAbsent() {
+		return nil, nil
+	}
 	t, err := Read(r, NameIn(run.Herd, read.Table))
 	if err != nil {
 		return nil, err

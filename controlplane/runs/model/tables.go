@@ -16,7 +16,12 @@ type TableRead struct {
 	Columns []plan.TableColumn `json:"columns,omitempty"`
 	// Range is plan.Block.Range.
 	Range *plan.TimeRange `json:"range,omitempty"`
+	// MayBeAbsent is the result of plan.Plan.MayLackTable.
+	MayBeAbsent bool `json:"may_be_absent,omitempty"`
 }
+
+// IsAbsent reports whether the table did not exist when the run's versions were chosen.
+func (t TableRead) IsAbsent() bool { return t.MayBeAbsent && t.Version == 0 }
 
 // URI returns the table's name as a dataset.
 func (t TableRead) URI() string { return plan.TableScheme + t.Table }

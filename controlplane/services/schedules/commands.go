@@ -19,6 +19,7 @@ const (
 	CmdAdvance = "schedules.advance"
 
 	CmdBackfill         = "schedules.backfill"
+	CmdStopBackfill     = "schedules.stop_backfill"
 	CmdUpdatePartitions = "schedules.update_partitions"
 
 	CmdApply = "schedules.apply"
@@ -41,6 +42,7 @@ func Register(reg *barn.Registry, h Hooks) {
 	reg.Handle(CmdStop, 1, barn.JSONHandler(editHandler(stop)))
 	reg.Handle(CmdAdvance, 1, barn.JSONHandler(editHandler(func(s *Schedule, _ barn.Meta, c change) { s.Progress = c.Progress })), barn.Unaudited())
 	reg.Handle(CmdBackfill, 1, barn.JSONHandler(updatePartitions))
+	reg.Handle(CmdStopBackfill, 1, barn.JSONHandler(stopBackfill))
 	reg.Handle(CmdUpdatePartitions, 1, barn.JSONHandler(updatePartitions), barn.Unaudited())
 	reg.Handle(CmdApply, 1, barn.JSONHandler(h.apply))
 }
@@ -68,7 +70,7 @@ func (h Hooks) put(tx *barn.Tx, m barn.Meta, p putPayload) (Schedule, error) {
 	if err := h.checkHerd(tx, opPut, s.Herd); err != nil {
 		return s, err
 	}
-	if err := replaceSchedule(tx, &s); err != nil {
+	if err := replaceSchedule(tx, m, &s); err != nil {
 		return s, err
 	}
 	return s, checkTriggers(tx, opPut, s.Herd, &s)
@@ -83,7 +85,7 @@ func (h Hooks) checkHerd(tx *barn.Tx, op, herd string) error {
 
 // replaceSchedule stores a schedule, which continues the progress of any with the same name. Due times before it was added are
 // ignored. However, if a due run is already deferred until the previous run finishes, it stays deferred.
-func replaceSchedule(tx *barn.Tx, s *Schedule) error {
+func replaceSchedule(tx *barn.Tx, m barn.Meta, s *Schedule) error {
 	for _, d := range s.blobs() {
 		b, ok, err := artifacts.Lookup(tx, d)
 		if err != nil {
@@ -107,6 +109,9 @@ func replaceSchedule(tx *barn.Tx, s *Schedule) error {
 			done = old.Done // Only a schedule without partitions has submitted its due run just before.
 		}
 		if err := s.adoptPartitions(tx, &old.Definition); err != nil {
+			return err
+		}
+		if err := s.recordNewInputs(tx, m, old.Inputs); err != nil {
 			return err
 		}
 	}

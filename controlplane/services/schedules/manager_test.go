@@ -31,6 +31,7 @@ type testEnv struct {
 	now         time.Time
 	sched       plan.Schedule // schedule of the test pipeline
 	partitioned *plan.Partitioning
+	reads       plan.PartitionInputs
 	runs        []*apiv1.Run // in submission order
 	ids         map[string]*apiv1.Run
 
@@ -100,7 +101,7 @@ func (w *testEnv) Now() time.Time                       { return w.now }
 func (w *testEnv) After(time.Duration) <-chan time.Time { return nil }
 
 func (w *testEnv) Plan(context.Context, string) (*plan.Plan, error) {
-	return &plan.Plan{Name: "sales", Schedule: &w.sched, Partitioned: w.partitioned, Params: []plan.Param{{Name: plan.Scheduled, Type: "time", Required: true}}}, nil
+	return &plan.Plan{Name: "sales", Schedule: &w.sched, Partitioned: w.partitioned, PartitionInputs: w.reads, Params: []plan.Param{{Name: plan.Scheduled, Type: "time", Required: true}}}, nil
 }
 
 func (w *testEnv) CheckScheduled(context.Context, string, *apiv1.SubmitRunRequest, ...string) (*apiv1.Run, error) {

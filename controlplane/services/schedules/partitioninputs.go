@@ -1,6 +1,7 @@
 package schedules
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -58,22 +59,37 @@ func (g *triggerGraph) waitOf(s *Schedule, p *partitionRecord) (wait inputWait, 
 	if err != nil {
 		return wait, err
 	}
+	calendar, err := g.calendar(*s.Partitioned)
+	if err != nil {
+		return wait, err
+	}
 	for _, name := range s.On {
 		t, err := g.table(s, name)
 		if err != nil {
 			return wait, err
 		}
-		if missing, err := g.missingInput(t, &within); missing != "" || err != nil {
+		// A run does not wait for the future or for all history to exist. It becomes stale when those are written.
+		reach := s.reachIn(t)
+		required := calendar.Widen(within, plan.Reach{Before: reach.Before % plan.UnlimitedReach})
+		if missing, err := g.missingInput(t, &required); missing != "" || err != nil {
 			return inputWait{"waiting for " + missing + " to be written", true}, err
 		}
 		if wait.reason != "" {
 			continue
 		}
-		if wait.reason, err = g.awaitedWrite(t, &within, p.Seen); err != nil {
+		if wait.reason, err = g.awaitedWrite(t, new(calendar.Widen(within, reach)), p.Seen); err != nil {
 			return wait, err
 		}
 	}
 	return wait, nil
+}
+
+// startWait is waitOf for a pending partition, which may also wait for its schedule's earlier partitions.
+func (g *triggerGraph) startWait(s *Schedule, p *partitionRecord) (inputWait, error) {
+	if reason, err := g.awaitedPast(s, p); reason != "" || err != nil {
+		return inputWait{reason: reason}, err
+	}
+	return g.waitOf(s, p)
 }
 
 // missingInput names a table or a partition that a reader needs, but that neither exists nor is about to be written. It returns ""
@@ -115,17 +131,21 @@ func (g *triggerGraph) awaitedPartition(writer *Schedule, t *metastore.Table, wi
 	if err != nil || len(writes) == 0 {
 		return "", err
 	}
-	var names []string
-	if within == nil || t.Layout == nil {
-		names = slices.Sorted(maps.Keys(writes))
-	} else if names, err = g.overlapping(writer, *within); err != nil {
-		return "", err
-	}
-	for _, name := range names {
-		w, isExpected := writes[name]
-		if !isExpected {
-			continue
+	read := nameRange{"", afterAllNames}
+	if within != nil && t.Layout != nil {
+		calendar, err := g.calendar(*writer.Partitioned)
+		if err != nil {
+			return "", err
 		}
+		read = namesOverlapping(calendar, *within)
+	}
+	names := g.expectedNames[writer]
+	first, _ := slices.BinarySearch(names, read.first)
+	for _, name := range names[first:] {
+		if name > read.last {
+			break
+		}
+		w := writes[name]
 		written := metastore.Partition{Commit: t.Commit}
 		if t.Layout != nil {
 			if written, _, err = metastore.FindPartition(g.r, t.Name, name); err != nil {
@@ -172,12 +192,12 @@ func (g *triggerGraph) expectedWrites(s *Schedule) (map[string]expectedWrite, er
 			writes[name] = w
 		}
 	}
-	g.expected[s] = writes
+	g.expected[s], g.expectedNames[s] = writes, slices.Sorted(maps.Keys(writes))
 	return writes, nil
 }
 
 func (g *triggerGraph) expectedWrite(s *Schedule, p *partitionRecord) (expectedWrite, error) {
-	w := expectedWrite{after: max(p.StaleAt, p.Seen)}
+	w := expectedWrite{after: max(p.StaleAt, p.Requested, p.Seen)}
 	wait, err := g.waitOf(s, p)
 	switch state := p.state(); {
 	case state == partitionRunning:
@@ -207,7 +227,7 @@ func (g *triggerGraph) unsettledPartitions(s *Schedule) (map[string]partitionRec
 	}
 	for _, table := range s.On {
 		for _, writer := range g.writers[metastore.Name{Herd: s.Herd, Table: table}] {
-			if err := g.addDependents(records, s, writer); err != nil {
+			if err := cmp.Or(g.addDependents(records, s, writer), g.addDependentsBeyond(records, s, writer, table)); err != nil {
 				return nil, err
 			}
 		}
@@ -240,6 +260,26 @@ func (g *triggerGraph) addDependents(records map[string]partitionRecord, s, writ
 		}
 	}
 	return nil
+}
+
+// addDependentsBeyond is like addDependents for the partitions that have run, and read more of a table than overlaps them.
+func (g *triggerGraph) addDependentsBeyond(records map[string]partitionRecord, s, writer *Schedule, table string) error {
+	t, err := g.table(s, table)
+	written := g.expectedNames[writer]
+	if err != nil || len(written) == 0 || s.reachIn(t) == (plan.Reach{}) {
+		return err
+	}
+	calendar, calendarErr := g.calendar(*s.Partitioned)
+	first, firstErr := g.interval(*writer.Partitioned, written[0])
+	last, lastErr := g.interval(*writer.Partitioned, written[len(written)-1])
+	if err := cmp.Or(calendarErr, firstErr, lastErr); err != nil {
+		return err
+	}
+	readers, err := s.partitionsThatRan(g.r, readersOf(calendar, plan.Period{Start: first.Start, End: last.End}, s.reachIn(t)))
+	for _, p := range readers {
+		records[p.Name] = p
+	}
+	return err
 }
 
 // outputsOf inspects a partition in the tables that its schedule writes. lacking is one that does not have it. isRewritten is

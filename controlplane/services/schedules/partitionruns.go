@@ -33,7 +33,7 @@ func (m *Manager) runPartitions(ctx context.Context, v barn.View, g *triggerGrap
 		if s.state() != active || p.state() != partitionPending || running[p.Parallel > 0] >= max(p.Parallel, 1) {
 			continue
 		}
-		if wait, err := g.waitOf(s, &p); err != nil {
+		if wait, err := g.startWait(s, &p); err != nil {
 			return runs, err
 		} else if wait.reason != "" {
 			continue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // A partitioned schedule follows one rule: it runs each partition that is stale, as soon as its inputs are current.
@@ -27,6 +28,10 @@ type partitionRecord struct {
 	// StaleAt is the log index of the last reason to run the partition. Its last run has read the tables as of Seen.
 	StaleAt uint64 `json:"stale_at"`
 	Seen    uint64 `json:"seen,omitempty"`
+	// Requested is like StaleAt for a backfill, which can be withdrawn. NewInputs is the log index at which the schedule's
+	// files have changed. That starts no run, because the new files may hold only recent rows.
+	Requested uint64 `json:"requested,omitempty"`
+	NewInputs uint64 `json:"new_inputs,omitempty"`
 	// Attempt is a log index that identifies the next submission.
 	Attempt uint64 `json:"attempt"`
 	// Parallel is set while the partition belongs to a backfill.
@@ -43,6 +48,7 @@ const (
 	partitionPending   = "pending"
 	partitionRunning   = "running"
 	partitionFailed    = "failed"
+	partitionStale     = "stale"
 	partitionSucceeded = "succeeded"
 )
 
@@ -50,10 +56,12 @@ func (p *partitionRecord) state() string {
 	switch {
 	case p.Running:
 		return partitionRunning
-	case p.StaleAt > p.Seen:
+	case max(p.StaleAt, p.Requested) > p.Seen:
 		return partitionPending
 	case p.Failure != "":
 		return partitionFailed
+	case p.NewInputs > p.Seen:
+		return partitionStale
 	}
 	return partitionSucceeded
 }
@@ -84,11 +92,15 @@ func (d *Definition) editPartition(tx *barn.Tx, name string, edit func(*partitio
 	if edit(&p); p.Attempt == 0 {
 		return nil
 	}
+	if p.Seen == 0 && p.state() != partitionPending && tx.Has(feature.BackfillRequests) { // Its only request has been withdrawn.
+		unfinishedPartitions.Delete(tx, d.partitionKey(name))
+		return nil
+	}
 	from, to := finishedPartitions, unfinishedPartitions
 	if p.state() == partitionSucceeded {
 		from, to = to, from
 	}
-	if state := p.state(); state == partitionSucceeded || state == partitionFailed {
+	if state := p.state(); state != partitionPending && state != partitionRunning {
 		p.Parallel = 0
 	}
 	from.Delete(tx, d.partitionKey(name))
@@ -132,6 +144,21 @@ func (s *Schedule) adoptPartitions(tx *barn.Tx, old *Definition) error {
 	}
 	s.Seen, s.Swept = 0, ""
 	return s.deletePartitions(tx, func(name string) bool { return name < s.Partitioned.Since })
+}
+
+// recordNewInputs makes the partitions that have run stale, if the schedule's files are not those that it had.
+func (s *Schedule) recordNewInputs(tx *barn.Tx, m barn.Meta, old []Input) error {
+	isNew := func(in Input) bool {
+		return !slices.ContainsFunc(old, func(had Input) bool { return had.Digest == in.Digest })
+	}
+	if !tx.Has(feature.BackfillRequests) || !slices.ContainsFunc(s.Inputs, isNew) {
+		return nil
+	}
+	ran, err := s.partitionsThatRan(tx, nameRange{"", afterAllNames})
+	for _, p := range ran {
+		err = cmp.Or(err, s.editPartition(tx, p.Name, func(p *partitionRecord) { p.NewInputs = m.Index }))
+	}
+	return err
 }
 
 // partitionUpdate is the payload of CmdUpdatePartitions and CmdBackfill.
@@ -180,8 +207,12 @@ func updatePartitions(tx *barn.Tx, m barn.Meta, u partitionUpdate) (int, error) 
 	names := slices.Sorted(maps.Keys(u.Stale))
 	for _, name := range names {
 		err = cmp.Or(err, s.editPartition(tx, name, func(p *partitionRecord) {
-			p.StaleAt, p.Attempt = max(p.StaleAt, cmp.Or(u.Stale[name], m.Index)), cmp.Or(p.Attempt, m.Index)
-			p.Parallel = cmp.Or(u.Parallel, p.Parallel)
+			if u.Parallel > 0 && tx.Has(feature.BackfillRequests) {
+				p.Requested = m.Index
+			} else {
+				p.StaleAt = max(p.StaleAt, cmp.Or(u.Stale[name], m.Index))
+			}
+			p.Attempt, p.Parallel = cmp.Or(p.Attempt, m.Index), cmp.Or(u.Parallel, p.Parallel)
 		}))
 	}
 	if u.Parallel > 0 && len(names) > 0 {

@@ -214,3 +214,41 @@ func TestLeaderWaitsAfterAFailureToRecordATime(t *testing.T) {
 		t.Errorf("processAll = %v, %v, %v; want an error, and a pause of %v that no run ends", sleep, awaited, err, retryAfter)
 	}
 }
+
+func TestPartitionsThatReadTheirPastInAnotherSystem(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	w.reads = plan.PartitionInputs{InOrder: true, RerunsLater: true}
+	w.addSchedule("key:1")
+	w.setTime("2027-03-29 05:00")
+	w.expectRounds("25 26 27")
+	w.mustBackfill(&apiv1.BackfillRequest{From: "2027-03-25", To: "2027-03-26", Parallel: 4})
+	w.expectRounds("25 26 27")
+}
+
+func TestStoppedBackfillLeavesNoGap(t *testing.T) {
+	w := newPartitionedEnv(t, 0)
+	w.setTime("2027-03-26 23:00")
+	w.now = w.now.Add(2 * time.Hour)
+	request := &apiv1.BackfillRequest{Herd: "shop", Name: "sales", From: "2027-03-25", To: "2027-03-26"}
+	if preview, err := w.m.PreviewBackfill(t.Context(), request); err != nil || preview.Partitions != 2 {
+		t.Errorf("PreviewBackfill = %v, %v; want two partitions", preview, err)
+	}
+	w.expectRounds("")
+	stop := func(withdrawn, pending int32) {
+		t.Helper()
+		got, err := w.m.StopBackfill(t.Context(), "key:1", &apiv1.StopBackfillRequest{Herd: "shop", Name: "sales"})
+		if err != nil || got.Withdrawn != withdrawn || got.Pending != pending {
+			t.Errorf("StopBackfill = %v, %v; want %d withdrawn and %d pending", got, err, withdrawn, pending)
+		}
+	}
+	w.mustBackfill(request)
+	stop(2, 0)
+	w.expectRounds("")
+
+	w.mustBackfill(request)
+	w.setTime("2027-03-27 06:00")
+	w.startPartitions()
+	stop(0, 1) // The scheduled time needs the second day too.
+	w.finishRun(w.runs[0].Id)
+	w.expectRounds("26")
+}

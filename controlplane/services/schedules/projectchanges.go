@@ -186,6 +186,9 @@ func (c *comparison) changedSettings(old deployed, x *apiv1.ProjectPipeline) (de
 	for _, in := range x.Inputs {
 		if !slices.ContainsFunc(old.Inputs, func(had Input) bool { return had.Block == in.Block && had.Digest == in.Digest }) {
 			details = append(details, "has a new copy of "+in.File)
+			if old.Partitioned != nil {
+				details[len(details)-1] += ", so its partitions are stale until a backfill"
+			}
 		}
 	}
 	return details

@@ -95,7 +95,7 @@ func (h Hooks) apply(tx *barn.Tx, m barn.Meta, p applyPayload) (projectRecord, e
 	var added []*Schedule
 	for _, a := range p.Put {
 		s := &Schedule{Definition: a.Definition, Owner: p.Owner, Added: m.Time, Changed: m.Time, Paused: a.Paused}
-		if err := replaceSchedule(tx, s); err != nil {
+		if err := replaceSchedule(tx, m, s); err != nil {
 			return next, err
 		}
 		added = append(added, s)

@@ -144,7 +144,7 @@ func (m *Manager) definitionOf(p *plan.Plan, req *apiv1.PutScheduleRequest) (_ *
 	when := cmp.Or(p.Schedule, &plan.Schedule{}) // Without one, only backfills start runs.
 	d := &Definition{
 		Herd: req.Herd, Name: p.Name, Bundle: req.BundleDigest, Params: req.Params, HasScheduledParam: p.HasScheduledParam(),
-		Times: when.Times, Zone: when.Zone, Missed: when.Missed, Overlap: when.Overlap, On: when.On, Partitioned: p.Partitioned,
+		Times: when.Times, Zone: when.Zone, Missed: when.Missed, Overlap: when.Overlap, On: when.On, Partitioned: p.Partitioned, Reads: p.PartitionInputs,
 	}
 	if proto.Size(req.Terms) > 0 {
 		// Omit empty terms. A replica below state version 3 does not know the field and would drop it even if it is
@@ -286,13 +286,14 @@ func (m *Manager) messageIn(v barn.View, s *Schedule, triggers *triggerGraph) (*
 	}
 	out.Next = timestampOrNil(next)
 	if s.Partitioned != nil {
-		summary, err := summarizePartitions(v, s)
+		summary, latestStale, err := summarizePartitions(v, s)
 		if err != nil {
 			return nil, err
 		}
 		out.PartitionBy, out.Reason = s.Partitioned.By, cmp.Or(out.Reason, summary)
 		out.PartitionZone = s.Partitioned.Zone
 		out.PartitionsSucceeded, out.LatestPartition = countSucceeded(v, s)
+		out.LatestPartition = max(out.LatestPartition, latestStale)
 	} else if len(s.On) > 0 && out.State == active {
 		change, waits, err := triggers.due(s)
 		if err != nil {

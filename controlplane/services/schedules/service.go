@@ -30,8 +30,10 @@ func Service(warnings func(context.Context, *v1.Run) []string) service.Definitio
 			v1.ScheduleService_Resume_FullMethodName: {Allow: runners, Herd: service.InRequest},
 			v1.ScheduleService_Delete_FullMethodName: {Allow: runners, Herd: service.InRequest},
 
-			v1.ScheduleService_Backfill_FullMethodName:       {Allow: runners, Herd: service.InRequest},
-			v1.ScheduleService_ListPartitions_FullMethodName: {Allow: viewers, Herd: service.InRequest},
+			v1.ScheduleService_Backfill_FullMethodName:        {Allow: runners, Herd: service.InRequest},
+			v1.ScheduleService_PreviewBackfill_FullMethodName: {Allow: runners, Herd: service.InRequest},
+			v1.ScheduleService_StopBackfill_FullMethodName:    {Allow: runners, Herd: service.InRequest},
+			v1.ScheduleService_ListPartitions_FullMethodName:  {Allow: viewers, Herd: service.InRequest},
 
 			v1.ScheduleService_GetProject_FullMethodName:   {Allow: viewers, Herd: service.InRequest},
 			v1.ScheduleService_PlanProject_FullMethodName:  {Allow: viewers, Herd: service.InRequest},
@@ -139,6 +141,16 @@ func (s *server) Delete(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1
 // Backfill implements ScheduleService.
 func (s *server) Backfill(ctx context.Context, req *v1.BackfillRequest) (*v1.BackfillResponse, error) {
 	return s.m.Backfill(ctx, service.CallerOf(ctx).String(), req)
+}
+
+// PreviewBackfill implements ScheduleService.
+func (s *server) PreviewBackfill(ctx context.Context, req *v1.BackfillRequest) (*v1.BackfillResponse, error) {
+	return s.m.PreviewBackfill(ctx, req)
+}
+
+// StopBackfill implements ScheduleService.
+func (s *server) StopBackfill(ctx context.Context, req *v1.StopBackfillRequest) (*v1.StopBackfillResponse, error) {
+	return s.m.StopBackfill(ctx, service.CallerOf(ctx).String(), req)
 }
 
 // ListPartitions implements ScheduleService.

@@ -20,6 +20,7 @@ import (
 //   - A scheduled time makes every partition stale that has ended and never run, and the last few (lookback).
 //   - A commit to a partition of a table in on= makes those stale that overlap it.
 //   - A commit to a table in on= that has no partitions makes every partition stale that has ended.
+//   - A commit to a partition that its run has read besides its own makes it stale (partitionreach.go).
 //   - A write of an external table in on= makes those stale that have ended and overlap its interval, or else the latest that has ended.
 
 const (
@@ -60,7 +61,7 @@ func (m *Manager) recordPartitions(ctx context.Context, v barn.View, g *triggerG
 		}
 	}
 	ended, err := m.endedRuns(v, g, s)
-	if err := errors.Join(err, x.addTableChanges(), x.sweep()); err != nil {
+	if err := errors.Join(err, x.addTableChanges(), x.addChangesOfPast(ended, v.Index()), x.sweep()); err != nil {
 		return false, err
 	}
 	if len(x.stale) == 0 && len(ended) == 0 && x.progress == s.Progress {
@@ -151,6 +152,8 @@ func (x *staleness) addPartitionChanges(t *metastore.Table) error {
 	if err != nil {
 		return err
 	}
+	reach := x.s.reachIn(t)
+	var readBeyond []readChange
 	for _, c := range changes {
 		changed, err := x.g.interval(t.Layout.Partitioning, c.Partition)
 		if err != nil {
@@ -161,14 +164,17 @@ func (x *staleness) addPartitionChanges(t *metastore.Table) error {
 				return err
 			}
 		}
+		if reach != (plan.Reach{}) {
+			readBeyond = append(readBeyond, readChange{readersOf(x.calendar, changed, reach), c.Commit})
+		}
 	}
-	return nil
+	return x.eachReader(readBeyond, x.addReader)
 }
 
 // add makes a partition stale, unless a run has seen a commit or is going to.
 func (x *staleness) add(name string, commit uint64) (isAdded bool, _ error) {
 	p, err := x.s.partition(x.g.r, name)
-	if err != nil || p.Attempt != 0 && commit <= max(p.StaleAt, p.Seen) {
+	if covered := max(p.StaleAt, p.Seen); err != nil || covered != 0 && commit <= covered {
 		return false, err
 	}
 	if earlier, ok := x.stale[name]; !ok || earlier != 0 && earlier < commit {

@@ -48,6 +48,8 @@ type Definition struct {
 	On          []string           `json:"on,omitempty"`
 	Writes      []string           `json:"writes,omitempty"`
 	Partitioned *plan.Partitioning `json:"partitioned,omitempty"`
+	// Reads is Plan.PartitionInputs.
+	Reads plan.PartitionInputs `json:"reads,omitzero"`
 	// Publishes is like Writes for the datasets in other systems. A parameter that differs between runs is a wildcard.
 	Publishes []string `json:"publishes,omitempty"`
 	// Project is the name of the project that has applied the schedule.

@@ -30,19 +30,21 @@ type tableChange struct {
 
 // triggerGraph evaluates the schedules with on= in one view.
 type triggerGraph struct {
-	r         barn.Reader
-	writers   map[metastore.Name][]*Schedule
-	blockers  map[*Schedule]string                   // the results of blockerOf
-	isVisited map[*Schedule]bool                     // by findCycle
-	expected  map[*Schedule]map[string]expectedWrite // the results of expectedWrites
-	tables    map[metastore.Name]*metastore.Table
-	calendars map[plan.Partitioning]*plan.Calendar
+	r             barn.Reader
+	writers       map[metastore.Name][]*Schedule
+	blockers      map[*Schedule]string                   // the results of blockerOf
+	isVisited     map[*Schedule]bool                     // by findCycle
+	expected      map[*Schedule]map[string]expectedWrite // the results of expectedWrites
+	expectedNames map[*Schedule][]string                 // their sorted keys
+	tables        map[metastore.Name]*metastore.Table
+	calendars     map[plan.Partitioning]*plan.Calendar
 }
 
 func newTriggerGraph(r barn.Reader, all []Schedule) *triggerGraph {
 	g := &triggerGraph{
 		r: r, writers: map[metastore.Name][]*Schedule{}, blockers: map[*Schedule]string{}, isVisited: map[*Schedule]bool{},
-		expected: map[*Schedule]map[string]expectedWrite{}, tables: map[metastore.Name]*metastore.Table{}, calendars: map[plan.Partitioning]*plan.Calendar{},
+		expected: map[*Schedule]map[string]expectedWrite{}, expectedNames: map[*Schedule][]string{},
+		tables: map[metastore.Name]*metastore.Table{}, calendars: map[plan.Partitioning]*plan.Calendar{},
 	}
 	for i := range all {
 		for _, table := range all[i].Writes {
@@ -162,7 +164,7 @@ func (g *triggerGraph) unfinishedWork(s *Schedule, written *metastore.Table) (st
 		return "could not start its run", nil
 	}
 	_, st, err := model.ReadRun(g.r, "read run", s.Run)
-	if err == nil && st.Final() && st.Phase != model.RunSucceeded && len(st.Outputs) == 0 {
+	if err == nil && st.Final() && st.Phase != model.RunSucceeded && !st.HasCommitted() {
 		return "has not succeeded", nil
 	}
 	if errors.Is(err, errs.NotFound) {

@@ -5,6 +5,8 @@ package tablemodel
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -14,6 +16,16 @@ import (
 
 // TextParam is the parameter that holds Pipeline.Text.
 const TextParam = "text"
+
+// daysBackParam is the parameter that holds Pipeline.DaysBack, which is negative with ReadsOwnPast.
+const daysBackParam = "days_back"
+
+func (p Pipeline) daysBack() string {
+	if p.ReadsOwnPast {
+		return strconv.Itoa(-p.DaysBack)
+	}
+	return strconv.Itoa(p.DaysBack)
+}
 
 // Pipeline describes a plan with one slice. Besides its tables, it has the source "in" and the sink "out", which are files.
 type Pipeline struct {
@@ -26,6 +38,9 @@ type Pipeline struct {
 	On               []string
 	Times, TimesZone string
 	Partitioned      *plan.Partitioning
+	// DaysBack is the number of days before its partition that a daily run needs. With ReadsOwnPast, it needs them from its own table.
+	DaysBack     int
+	ReadsOwnPast bool
 }
 
 // Plan returns the plan, in which every sink derives from every source.
@@ -46,6 +61,9 @@ func (p Pipeline) Plan() *plan.Plan {
 		out.Schedule = &plan.Schedule{Times: p.Times, Zone: p.TimesZone, On: p.On, Missed: plan.MissedRun, Overlap: plan.OverlapWait}
 	}
 	sources, sinks := []plan.Block{out.Blocks[0]}, []plan.Block{out.Blocks[1]}
+	if p.ReadsOwnPast {
+		p.Reads = append(slices.Clip(p.Reads), p.Name)
+	}
 	for _, name := range p.Reads {
 		sources = append(sources, plan.Block{Name: "from-" + name, Kind: plan.KindSource, URI: plan.TableScheme + name, Format: "parquet", Out: "row", TableVersion: p.Version})
 	}
@@ -54,8 +72,12 @@ func (p Pipeline) Plan() *plan.Plan {
 	}
 	if out.Partitioned = p.Partitioned; p.Partitioned != nil {
 		out.Params = append(out.Params, plan.PartitionParamDeclarations()...)
-		limitToPartition(sources[1:])
 		limitToPartition(sinks[1:])
+		if p.DaysBack == 0 {
+			limitToPartition(sources[1:])
+		} else {
+			p.addDaysBack(out)
+		}
 	}
 	out.Blocks, out.Edges, out.Slices[0].Blocks = append(sources, sinks...), nil, nil
 	for _, b := range out.Blocks {
@@ -67,6 +89,14 @@ func (p Pipeline) Plan() *plan.Plan {
 		}
 	}
 	return out
+}
+
+func (p Pipeline) addDaysBack(out *plan.Plan) {
+	out.Params = append(out.Params, plan.Param{Name: daysBackParam, Type: "string", Default: p.daysBack()})
+	out.PartitionInputs = plan.PartitionInputs{Reach: map[string]map[string]plan.Reach{}, InOrder: p.ReadsOwnPast, RerunsLater: p.ReadsOwnPast}
+	for _, name := range p.On {
+		out.PartitionInputs.Reach[name] = map[string]plan.Reach{"a": {Before: p.DaysBack}}
+	}
 }
 
 func limitToPartition(blocks []plan.Block) {

@@ -4,8 +4,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/runink/runink/internal/plan"
 )
@@ -42,9 +44,16 @@ func (w *World) Row(params map[string]string, input string) (row string, ok bool
 	return fmt.Sprintf("%s %s %s %.8x\n", params[plan.ParamStart], params[plan.ParamEnd], params[TextParam], hash), revision >= 0
 }
 
-// Needed returns, in order, the rows that overlap a run's partition. Without partitions, a run needs all rows, and all runs need its row.
+// Needed returns, in order, the rows that overlap a run's partition or its Pipeline.DaysBack. Without partitions, a run needs all rows, and all runs need its row.
 func Needed(params map[string]string, input string) string {
 	start, end := params[plan.ParamStart], params[plan.ParamEnd]
+	if days, err := strconv.Atoi(params[daysBackParam]); err == nil && days != 0 {
+		if days < 0 {
+			days, end = -days, start
+		}
+		first, _ := time.Parse(time.RFC3339, start) // Only a partitioned run has the parameter.
+		start = first.AddDate(0, 0, -days).Format(time.RFC3339)
+	}
 	return strings.Join(slices.DeleteFunc(slices.Sorted(strings.Lines(input)), func(row string) bool {
 		from, rest, _ := strings.Cut(row, " ")
 		to, _, _ := strings.Cut(rest, " ")
@@ -91,8 +100,12 @@ func (w *World) Rebuild(pipelines []Pipeline, isLoaded func(Pipeline, plan.Perio
 		period := calendar.First
 		for ; canRun && isComplete(period); period = calendar.Next(period) {
 			params := period.Params()
-			params[TextParam] = p.Text
-			row, _ := w.Row(params, input)
+			params[TextParam], params[daysBackParam] = p.Text, p.daysBack()
+			past := ""
+			if p.ReadsOwnPast {
+				past = content[p.Name]
+			}
+			row, _ := w.Row(params, input+past)
 			content[p.Name] += row
 		}
 		next[p.Name] = period
