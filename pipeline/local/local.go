@@ -53,6 +53,8 @@ type Options struct {
 	// ShownWarnings is as in engine.Job.
 	ShownWarnings map[string][]string
 	Stream        StreamOptions
+	// Identity tells the plan from others with the same name, if that is not the name of a pipeline.
+	Identity string
 	// RunSlice replaces the engine for the slices of a batch run. It may be nil.
 	RunSlice func(context.Context, engine.Job) (*engine.Outcome, error)
 }
@@ -105,6 +107,7 @@ func Run(ctx context.Context, p *plan.Plan, dir string, params map[string]string
 	l := &localRun{plan: p, dir: dir, params: resolved, program: program, opt: opt, sinks: map[string]localSink{}}
 	res, err := l.run(ctx)
 	if err = errs.Join(err, l.closeHosts()); err != nil {
+		err = errs.Join(err, l.keepDeadLetters(ctx))
 		for _, s := range l.sinks {
 			err = errors.Join(err, s.Abort(context.WithoutCancel(ctx)))
 		}
@@ -187,11 +190,11 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 			continue
 		}
 		if len(b.Files) > 0 {
-			root, err := files.RootOf(&b, l.dir, l.params)
+			s, err := l.newPartitionedSink(&b, mode)
 			if err != nil {
 				return nil, blockError(l.plan, &b, err)
 			}
-			l.sinks[b.Name] = &files.MultiFileSink{ArchiveRoot: root, Mode: mode}
+			l.sinks[b.Name] = s
 			continue
 		}
 		if l.opt.DirectStdout && paths[b.Name] == files.StdoutPath {
@@ -205,7 +208,9 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 				s.Out = os.Stdout
 			}
 		}
-		l.sinks[b.Name] = s
+		if l.sinks[b.Name] = s; b.Kind == plan.KindDLQ {
+			l.sinks[b.Name] = &deadLetterSink{FileSink: *s, accumulates: l.plan.OutlivesDeadLetters(&b)}
+		}
 	}
 	var runs []*slice
 	writers := make([]map[string]io.Writer, len(l.plan.Slices))
@@ -257,6 +262,9 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 	if err := evaluateQuality(l.plan, outs, res); err != nil {
 		return nil, err
 	}
+	if err := l.checkRejections(res.Counts, paths); err != nil {
+		return nil, err
+	}
 	for name, s := range l.sinks {
 		switch s := s.(type) {
 		case *connectorSink:
@@ -272,7 +280,7 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 		switch s := s.(type) {
 		case *connectorSink:
 			l.countRefused(res, parts, name, s)
-		case *files.MultiFileSink:
+		case *partitionedSink:
 			p := parts[name]
 			p.Bytes = s.Size() // excludes the archive's headers and padding
 			parts[name] = p
@@ -282,7 +290,7 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 		if sink := l.sinks[b.Name]; sink != nil {
 			out := Output{Block: b.Name, Path: paths[b.Name], Rows: parts[b.Name].Rows, Bytes: parts[b.Name].Bytes}
 			switch s := sink.(type) {
-			case *files.MultiFileSink:
+			case *partitionedSink:
 				out.Files = s.Targets()
 			case *tableSink:
 				out.Path = b.URI
@@ -336,6 +344,8 @@ func (l *localRun) job(ctx context.Context, s *plan.Slice, paths map[string]stri
 			if job.Inputs[name], err = l.opt.Connectors.Source(b, paths[name]); err != nil {
 				return engine.Job{}, err
 			}
+		} else if b.Kind == plan.KindSource && paths[name] == absentTable {
+			job.Inputs[name] = noRows{}
 		} else if b.Kind == plan.KindSource {
 			job.Inputs[name] = &files.FileSource{Path: paths[name], Dir: l.dir, Matched: l.matched[name]}
 		}
@@ -444,7 +454,7 @@ func (l *localRun) publish(ctx context.Context) (err error) {
 			if s == nil || ok != external {
 				continue
 			}
-			if dlq, ok := l.sinks[b.DLQ].(*files.FileSink); ok && external {
+			if dlq, ok := l.sinks[b.DLQ].(*deadLetterSink); ok && external {
 				o.openDLQ = dlq.Append
 			}
 			if err := s.Commit(ctx, tokens[b.Name]); err != nil {

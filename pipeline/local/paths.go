@@ -46,6 +46,9 @@ func findFiles(p *plan.Plan, dir string, params, inputs map[string]string) (path
 		}
 		if _, overridden := inputs[b.Name]; b.ManagedTable() != "" && !overridden {
 			path, err := tablePath(b, tabledir.In(dir))
+			if errors.Is(err, errs.NotFound) && p.MayLackTable(b, params) {
+				path, err = absentTable, nil
+			}
 			if err != nil {
 				return nil, nil, blockError(p, b, err)
 			}

@@ -1,11 +1,13 @@
 package local
 
 import (
+	"os"
 	"time"
 
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/files"
 )
 
 // QualityError is returned by a local run that violates a blocking quality rule.
@@ -36,4 +38,23 @@ func evaluateQuality(p *plan.Plan, outs []*engine.Outcome, res *Result) (err err
 		return &QualityError{res, err}
 	}
 	return nil
+}
+
+// checkRejections applies quality.CheckRejections. paths is the result of Paths.
+func (l *localRun) checkRejections(counts map[string]engine.Count, paths map[string]string) error {
+	totals := map[string]quality.Rejections{}
+	for name, c := range counts {
+		totals[name] = quality.Rejections{In: c.In, Out: c.Out, ByKind: c.Rejected, Why: c.Why}
+	}
+	return quality.CheckRejections(l.plan, totals, func(b *plan.Block) bool {
+		switch s := l.sinks[b.Name].(type) {
+		case *files.FileSink:
+			info, err := os.Stat(paths[b.Name])
+			return err == nil && info.Mode().IsRegular() && info.Size() > 0
+		case *partitionedSink:
+			_, err := os.Stat(s.listPath)
+			return err == nil
+		}
+		return true
+	})
 }

@@ -116,6 +116,18 @@ func tablePath(b *plan.Block, dir tabledir.Dir) (string, error) {
 	return dir.Files(name), dir.Check(name)
 }
 
+// absentTable is the path of a source whose table is not written yet; see plan.Plan.MayLackTable.
+const absentTable = ""
+
+// noRows is the files.Source of such a table.
+type noRows struct{}
+
+func (noRows) Splits(context.Context) ([]files.Split, error) { return nil, nil }
+
+func (noRows) Open(context.Context, files.Split, int64) (files.Reader, error) {
+	return nil, errs.E(errs.Internal, "open source", "the table has no files")
+}
+
 // lockTables takes the lock that the run's tableSinks need, if it has any.
 func (l *localRun) lockTables() (unlock func() error, err error) {
 	if len(l.plan.ManagedTables(plan.KindSink)) == 0 {

@@ -230,6 +230,7 @@ func (r *queryRun) runLocally(ctx context.Context, c *cobra.Command, q *compile.
 	connectors := &connect.Connectors{Plan: p, Params: params, Secrets: clibase.StringValues(secrets), Log: stderr, Prefetcher: prefetcher}
 	program, options := stock.Program(), local.Options{
 		Log: slog.New(slog.NewTextHandler(stderr, nil)), Note: local.NoteTo(stderr), Stdout: c.OutOrStdout(), Connectors: connectors, ShownWarnings: r.compiled.SourceWarnings,
+		Identity: q.Text,
 	}
 	var head bytes.Buffer
 	if r.preview {

@@ -28,6 +28,9 @@ func RootOf(sink *plan.Block, dir string, params map[string]string) (ArchiveRoot
 	return ArchiveRoot{dir, fixedDirs}, nil
 }
 
+// Common returns the directory that contains all files of the sink.
+func (r ArchiveRoot) Common() string { return filepath.Join(r.Dir, r.fixedDirs) }
+
 // allows reports whether a file of the archive may be written.
 func (r ArchiveRoot) allows(name string) bool {
 	return filepath.IsLocal(name) || filepath.IsLocal(strings.TrimPrefix(name, r.fixedDirs))

@@ -22,7 +22,7 @@ import (
 )
 
 // MultiFileSink is a Sink that unpacks an archive into files. It writes each file as FileSink does, and publishes either
-// all of them or none. Files from an earlier run are left in place if their values do not occur again.
+// all of them or none. It deletes no file of an earlier run.
 //
 // It keeps the names of all files in memory, but has at most fileConcurrency files open.
 type MultiFileSink struct {
