@@ -60,6 +60,8 @@ func TestPipelinesAndTablesInABrowser(t *testing.T) {
 	add("report", `@schedule("0 6 1 1 *", zone="America/New_York", on=[totals])`, "SELECT max(fare) AS fare FROM landing", "")
 	m.eventually("the report", func() bool { return strings.Contains(m.runCLI("table", "list"), "report") })
 	backfill(day(2), day(3))
+	b.WaitForText("[name=confirmed]", "Start 2 partitions")
+	b.Enter("[name=confirmed]", "")
 	square(2, "failed")
 	square(3, "succeeded")
 	b.WaitForText("#unfinished", day(2))

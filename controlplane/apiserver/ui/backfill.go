@@ -2,6 +2,7 @@ package ui
 
 import (
 	"crypto/rand"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -19,6 +20,8 @@ type backfillForm struct {
 	*v1.Schedule
 	values url.Values // its "request" ensures that submitting the form twice starts only one backfill
 	err    error
+	// unconfirmed is the backfill that the submitted values would start.
+	unconfirmed *v1.BackfillResponse
 }
 
 func (p *Pages) canBackfill(s *session, herd string) (*v1.CanIResponse, error) {
@@ -52,13 +55,13 @@ func (p *Pages) showBackfillForm(w http.ResponseWriter, r *http.Request, s *sess
 	return err
 }
 
-// submitBackfill shows the form again, with the submitted values, if the backfill is rejected.
+// submitBackfill shows the form again, with the submitted values, if the backfill is rejected or needs a confirmation.
 func (p *Pages) submitBackfill(w http.ResponseWriter, r *http.Request, s *session) error {
 	v, err := p.newBackfillForm(r, s)
 	if err != nil {
 		return err
 	}
-	if v.err = p.backfill(s, v.Schedule, r.PostForm); v.err == nil {
+	if v.unconfirmed, v.err = p.backfill(s, v.Schedule, r.PostForm); v.err == nil && v.unconfirmed == nil {
 		http.Redirect(w, r, pipelineURL("", v.GetHerd(), v.GetName()), http.StatusSeeOther)
 		return nil
 	}
@@ -70,29 +73,72 @@ func (p *Pages) submitBackfill(w http.ResponseWriter, r *http.Request, s *sessio
 	if kind := errs.KindOf(v.err); kind != errs.Timeout && kind != errs.Unavailable { // Otherwise the backfill may have been recorded.
 		v.values.Set("request", newID)
 	}
-	p.show(w, statusOf(v.err), s.frame("Backfill "+v.GetName()), v.html())
+	status := http.StatusOK
+	if v.err != nil {
+		status = statusOf(v.err)
+	}
+	p.show(w, status, s.frame("Backfill "+v.GetName()), v.html())
 	return nil
 }
 
-func (p *Pages) backfill(s *session, x *v1.Schedule, form url.Values) error {
+// backfill starts the backfill if the form confirms its size. Otherwise it returns what the user must confirm.
+func (p *Pages) backfill(s *session, x *v1.Schedule, form url.Values) (unconfirmed *v1.BackfillResponse, _ error) {
 	parallel, err := strconv.ParseInt(strings.TrimSpace(form.Get("parallel")), 10, 32)
-	if err != nil || parallel < 1 {
-		return errs.E(errs.Invalid, "", "the number of runs at a time is %.20q", form.Get("parallel")).WithHint("enter a positive integer")
+	if err != nil || parallel < 1 || parallel > maxParallel {
+		return nil, errs.E(errs.Invalid, "", "the number of runs at a time is %.20q", form.Get("parallel")).WithHint("enter an integer from 1 to %d", maxParallel)
 	}
-	started, err := p.schedules.Backfill(s.ctx, &v1.BackfillRequest{
-		RequestId: form.Get("request"), Herd: x.GetHerd(), Name: x.GetName(), Parallel: int32(parallel), OnlyFailed: form.Get("failed") != "",
+	req := &v1.BackfillRequest{
+		RequestId: form.Get("request"), Herd: x.GetHerd(), Name: x.GetName(), Parallel: int32(parallel),
+		OnlyFailed: form.Get("failed") != "", OnlyStale: form.Get("stale") != "",
 		From: strings.TrimSpace(form.Get("from")), To: strings.TrimSpace(form.Get("to")),
-	})
-	if err == nil && started.GetFirst() == "" {
-		return errs.E(errs.Invalid, "", "no partition in the range has failed").WithHint("clear the check box, or choose another range")
+	}
+	preview, err := p.schedules.PreviewBackfill(s.ctx, req)
+	switch {
+	case err != nil:
+		return nil, err
+	case preview.GetPartitions() == 0:
+		return nil, errs.E(errs.Invalid, "", "no partition in the range has failed or is stale").WithHint("clear the check boxes, or choose another range")
+	case preview.GetPartitions() > 1 && form.Get("confirmed") != sizeOf(preview):
+		return preview, nil
+	}
+	_, err = p.schedules.Backfill(s.ctx, req)
+	return nil, err
+}
+
+// maxParallel is the limit of v1.BackfillRequest.Parallel.
+const maxParallel = 256
+
+func sizeOf(r *v1.BackfillResponse) string {
+	return fmt.Sprintf("%d partitions, from %s to %s", r.GetPartitions(), r.GetFirst(), r.GetLast())
+}
+
+func (p *Pages) stopBackfill(w http.ResponseWriter, r *http.Request, s *session) error {
+	x, err := p.scheduleOf(r, s)
+	if err != nil {
+		return err
+	}
+	_, err = p.schedules.StopBackfill(s.ctx, &v1.StopBackfillRequest{RequestId: "web-page-" + rand.Text(), Herd: x.GetHerd(), Name: x.GetName()})
+	if err == nil {
+		http.Redirect(w, r, pipelineURL("", x.GetHerd(), x.GetName()), http.StatusSeeOther)
 	}
 	return err
+}
+
+// startButton asks for the size to be confirmed, once that is known.
+func (v *backfillForm) startButton() g.Node {
+	if v.unconfirmed == nil {
+		return h.Button(h.Class("main"), g.Text("Continue"))
+	}
+	return h.Button(h.Class("main"), h.Name("confirmed"), h.Value(sizeOf(v.unconfirmed)), g.Text("Start "+sizeOf(v.unconfirmed)))
 }
 
 func (v *backfillForm) html() g.Node {
 	page := pipelineURL("", v.GetHerd(), v.GetName())
 	field := func(label, name string) g.Node {
 		return h.Label(g.Text(label+"\n"), h.Input(h.Name(name), h.Value(v.values.Get(name)), h.AutoComplete("off"), h.SpellCheck("false")))
+	}
+	choice := func(label, name string) g.Node {
+		return h.Label(h.Class("choice"), h.Input(h.Type("checkbox"), h.Name(name), h.Value("yes"), g.If(v.values.Get(name) != "", h.Checked())), g.Text(" "+label))
 	}
 	return g.Group{
 		h.P(h.Class("path"), h.A(h.Href("/ui/pipelines"), g.Text("Pipelines")), g.Text(" / "), h.A(h.Href(page), g.Text(v.GetName())), g.Text(" / Backfill")),
@@ -105,9 +151,9 @@ func (v *backfillForm) html() g.Node {
 			g.If(v.GetState() != "active", h.P(h.Class("note pending"), g.Textf("The schedule is %s, so the runs wait until it is resumed.", v.GetState()))),
 			h.Input(h.Type("hidden"), h.Name("request"), h.Value(v.values.Get("request"))),
 			field("First partition", "from"), field("Last partition", "to"), field("Runs at a time", "parallel"),
-			h.Label(h.Class("choice"), h.Input(h.Type("checkbox"), h.Name("failed"), h.Value("yes"), g.If(v.values.Get("failed") != "", h.Checked())),
-				g.Text(" Only partitions that have failed; the range is then optional")),
-			h.P(h.Button(h.Class("main"), g.Text("Start the backfill")), g.Text(" "), h.A(h.Class("button"), h.Href(page), g.Text("Back"))),
+			choice("Only partitions that have failed; the range is then optional", "failed"),
+			choice("Only partitions that are stale; the range is then optional", "stale"),
+			h.P(v.startButton(), g.Text(" "), h.A(h.Class("button"), h.Href(page), g.Text("Back"))),
 		),
 	}
 }

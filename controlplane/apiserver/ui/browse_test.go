@@ -289,6 +289,26 @@ func TestRunAgain(t *testing.T) {
 	}
 }
 
+func TestRunAgainPrefersTheNewerVersion(t *testing.T) {
+	c := inprocess.OneNode(t)
+	c.StartOutputWorker()
+	submit := func(column string) *v1.Run {
+		return c.WaitSucceeded(c.Submit(inprocess.CopyPlan("clean", "file://raw", "file://orders", column)).GetId())
+	}
+	old, corrected := submit("wrong"), submit("right")
+	b, page := c.Browser(c.Nodes["n1"]), "/ui/runs/"+old.GetId()+"/again"
+	if _, body := b.Login(c.CreateKey("analytics", "runner"), page); !strings.Contains(body, "Use the newer version of run "+corrected.GetId()) {
+		t.Errorf("the form does not name the newer version:\n%s", body)
+	}
+	for version, want := range map[string]*v1.Run{"": corrected, "same": old} {
+		resp, body := b.Do(http.MethodPost, "/ui/runs/"+old.GetId()+"/again", url.Values{"request": {"version-" + version}, "version": {version}, "param.min": {"1"}})
+		next, err := c.Runs().Get(c.Context(), &v1.GetRunRequest{Id: strings.TrimPrefix(resp.Request.URL.Path, "/ui/runs/")})
+		if err != nil || next.GetBundleDigest() != want.GetBundleDigest() {
+			t.Errorf("with version %q, the new run is %v, %v; want the bundle of %s\n%s", version, next, err, want.GetId(), body)
+		}
+	}
+}
+
 // An operator sees the entire cluster. Other users see what their roles allow.
 func TestOperatorPages(t *testing.T) {
 	testenv.Needs(t, testenv.Time)

@@ -73,7 +73,7 @@ func clusterHistory(use *v1.GetUtilizationResponse, hours int64) g.Node {
 	}
 	note := "Reserved by the jobs and pipelines of all herds. Dashed lines are totals. A gap is a time without a leader."
 	if len(use.History) == 0 {
-		note = "There are no samples for this period. The leader takes one every five minutes, from state version 4 on."
+		note = "There are no samples for this period. The leader takes one every five minutes."
 	}
 	return h.Section(h.ID("history"), h.H2(g.Text("Use over time")),
 		h.Nav(h.Class("columns"), h.Aria("label", "Period"), period("6 hours", 6), period("24 hours", 24), period("7 days", 7*24), period("30 days", 30*24)),

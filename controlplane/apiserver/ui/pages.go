@@ -99,6 +99,7 @@ func New(o Options) (*Pages, error) {
 	p.mux.HandleFunc("GET /ui/pipeline", p.requireLogin(p.showPipeline))
 	p.mux.HandleFunc("GET /ui/pipeline/backfill", p.requireLogin(p.showBackfillForm))
 	p.mux.HandleFunc("POST /ui/pipeline/backfill", p.requireLogin(p.submitBackfill))
+	p.mux.HandleFunc("POST /ui/pipeline/backfill/stop", p.requireLogin(p.stopBackfill))
 	p.mux.HandleFunc("GET /ui/tables", p.requireLogin(p.showTables))
 	p.mux.HandleFunc("GET /ui/datasets", p.requireLogin(p.listDatasets))
 	p.mux.HandleFunc("GET /ui/datasets/edit", p.requireLogin(p.showEditForm))

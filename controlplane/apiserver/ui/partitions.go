@@ -33,6 +33,7 @@ func partitionStates() [][2]string {
 		{partitionOutdated, "outdated"},
 		{"running", "running"},
 		{"pending", "pending"},
+		{"stale", "pending"},
 		{"failed", "failed"},
 		{"missing", "failed"},
 		{partitionNotRun, ""},

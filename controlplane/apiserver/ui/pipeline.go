@@ -61,7 +61,13 @@ func (p *Pages) showPipeline(w http.ResponseWriter, r *http.Request, s *session)
 
 func (v *pipelineView) title() g.Node {
 	return h.Div(h.Class("title"), h.ID("title"), h.H1(g.Text(v.GetName())), g.Text(" "), scheduleBadge(v.Schedule),
-		g.If(v.canBackfill, h.Span(h.Class("actions"), h.A(h.Class("button"), h.Href(pipelineURL("/backfill", v.GetHerd(), v.GetName())), g.Text("Backfill…")))))
+		g.Iff(v.canBackfill, v.backfillButtons))
+}
+
+func (v *pipelineView) backfillButtons() g.Node {
+	hasPending := slices.ContainsFunc(v.strip.unfinished, func(p *v1.SchedulePartition) bool { return p.GetState() == "pending" && !p.GetIncomplete() })
+	return h.Span(h.Class("actions"), h.A(h.Class("button"), h.Href(pipelineURL("/backfill", v.GetHerd(), v.GetName())), g.Text("Backfill…")),
+		g.If(hasPending, h.Form(h.Method("post"), h.Action(pipelineURL("/backfill/stop", v.GetHerd(), v.GetName())), h.Button(g.Text("Stop backfills")))))
 }
 
 func (v *pipelineView) reason() g.Node {

@@ -13,6 +13,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 type rerunForm struct {
@@ -22,7 +23,10 @@ type rerunForm struct {
 	Values    []paramValue
 	Resumes   []string // the sources that are read incrementally
 	Reread    bool
-	Err       *problem
+	// Newer is nil unless the pipeline has changed since the run. KeepsVersion is true if the user has chosen the old one.
+	Newer        *pipelineVersion
+	KeepsVersion bool
+	Err          *problem
 }
 
 type paramValue struct{ Name, Value string }
@@ -53,8 +57,15 @@ func (p *Pages) newRerunForm(r *http.Request, s *session) (*rerunForm, error) {
 		return nil, errs.E(errs.Denied, "", "%s", can.GetReason()).WithHint("ask an admin of herd %s for the runner role", run.GetHerd())
 	}
 	v := &rerunForm{frame: s.frame("Run " + run.GetName() + " again"), Run: run, RequestID: "web-page-" + rand.Text()}
-	for _, name := range slices.Sorted(maps.Keys(run.GetParams())) {
-		v.Values = append(v.Values, paramValue{name, run.GetParams()[name]})
+	if v.Newer, err = p.newerVersion(s, run); err != nil {
+		return nil, err
+	}
+	params := run.GetParams()
+	isPartitioned := !slices.ContainsFunc(plan.PartitionParams, func(name string) bool { return params[name] == "" })
+	for _, name := range slices.Sorted(maps.Keys(params)) {
+		if followsPartition := isPartitioned && slices.Contains(plan.PartitionParams[1:], name); !followsPartition {
+			v.Values = append(v.Values, paramValue{name, params[name]})
+		}
 	}
 	for _, b := range run.GetBlocks() {
 		if b.GetResumes() {
@@ -64,16 +75,16 @@ func (p *Pages) newRerunForm(r *http.Request, s *session) (*rerunForm, error) {
 	return v, nil
 }
 
-// submitRerun submits a run's bundle and inputs with the parameters from the form. If the submission is rejected, it
+// submitRerun submits the chosen version with the parameters from the form. If the submission is rejected, it
 // shows the form again with the submitted values.
 func (p *Pages) submitRerun(w http.ResponseWriter, r *http.Request, s *session) error {
 	v, err := p.newRerunForm(r, s)
 	if err != nil {
 		return err
 	}
-	v.Reread = r.PostForm.Get("reread") != ""
+	v.Reread, v.KeepsVersion = r.PostForm.Get("reread") != "", r.PostForm.Get("version") == "same"
 	req := &v1.SubmitRunRequest{
-		RequestId: r.PostForm.Get("request"), Herd: v.GetHerd(), BundleDigest: v.GetBundleDigest(),
+		RequestId: r.PostForm.Get("request"), Herd: v.GetHerd(), BundleDigest: v.version().bundle, Inputs: v.version().requestInputs(),
 		Params: map[string]string{}, Reread: v.Reread,
 	}
 	for i := range v.Values {
@@ -82,13 +93,6 @@ func (p *Pages) submitRerun(w http.ResponseWriter, r *http.Request, s *session) 
 			x.Value = unixLines(sent[0])
 		}
 		req.Params[x.Name] = x.Value
-	}
-	for _, in := range v.GetInputs() {
-		input := &v1.RunInput{Block: in.GetBlock(), Digest: in.GetDigest(), Size: in.GetSize(), File: in.GetFile()}
-		if strings.HasPrefix(in.GetUri(), "file://") { // other URIs come from the pipeline itself
-			input.Uri = in.GetUri()
-		}
-		req.Inputs = append(req.Inputs, input)
 	}
 	run, err := p.runs.Submit(s.ctx, req)
 	if err == nil {
@@ -113,17 +117,14 @@ func (p *Pages) submitRerun(w http.ResponseWriter, r *http.Request, s *session) 
 func unixLines(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
 
 func (v *rerunForm) html() g.Node {
-	inputs := ""
-	if len(v.GetInputs()) > 0 {
-		inputs = " with the same input files"
-	}
 	return g.Group{
 		runBreadcrumbs(v.GetId(), g.Text("Run again")),
 		h.H1(g.Text("Run " + v.GetName() + " again")),
 		g.Iff(v.Err != nil, func() g.Node { return h.Div(h.Class("note failed"), h.Role("alert"), problemDetails(v.Err)) }),
 		h.Form(
 			h.Class("fields"), h.Method("post"), h.Action("/ui/runs/"+v.GetId()+"/again"),
-			h.P(g.Text("This starts a new run of the same pipeline in herd "+v.GetHerd()+inputs+".")),
+			h.P(g.Text("This starts a new run of the same pipeline in herd "+v.GetHerd()+".")),
+			v.versionChoice(),
 			h.Input(h.Type("hidden"), h.Name("request"), h.Value(v.RequestID)),
 			g.Map(v.Values, paramValue.html),
 			g.If(len(v.Values) == 0, h.P(h.Class("quiet"), g.Text("The pipeline has no parameters."))),

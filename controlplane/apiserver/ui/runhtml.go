@@ -72,12 +72,13 @@ func (v *runView) title() g.Node {
 	if v.GetStream() != nil {
 		consequence = "Its last checkpoint is kept, and the next run resumes from there."
 	}
+	hasLineage := len(v.GetOutputs()) > 0 && (v.GetState() != "failed" || v.GetStream() != nil) // A failed batch has only dead letters.
 	return h.Div(
 		h.Class("title"), h.ID("title"), h.H1(g.Text(v.GetName())), g.Text(" "), h.Span(h.Role("status"), stateBadge(v.GetState())), g.Text(" "),
 		h.Span(
 			h.Class("actions"), button("/logs", "Logs"),
-			g.If(len(v.GetOutputs()) > 0, button("/lineage", "Lineage")),
-			g.If(len(v.GetOutputs()) > 0, g.Group{h.A(h.Class("button"), h.Href(link("/ui/annotations", "herd", v.GetHerd(), "run", v.GetId())), g.Text("Annotations")), g.Text(" ")}),
+			g.If(hasLineage, button("/lineage", "Lineage")),
+			g.If(hasLineage, g.Group{h.A(h.Class("button"), h.Href(link("/ui/annotations", "herd", v.GetHerd(), "run", v.GetId())), g.Text("Annotations")), g.Text(" ")}),
 			g.If(v.Permissions.Submit && v.GetBundleDigest() != "", button("/again", "Run again…")), // a batch job has no bundle
 			g.If(v.Permissions.Cancel, h.Details(h.Class("confirm"), h.Summary(h.Class("button"), g.Text("Cancel…")), h.Form(h.Method("post"), h.Action(baseURL+"/cancel"),
 				h.P(g.Text("This stops every slice of the run. "+consequence)), h.Button(h.Class("danger"), g.Text("Cancel the run"))))),

@@ -188,12 +188,16 @@ func (t *tableNode) assess() {
 }
 
 func (t *tableNode) assessPartitions(w *tableWriter) {
-	states := map[string]string{"failed": tableFailed, "running": tableRunning, "pending": tableStale}
+	states := map[string]string{"failed": tableFailed, "running": tableRunning, "pending": tableStale, "stale": tableStale}
+	// The newest week of daily rows is incomplete for six days out of seven. The table has all that it can have then.
+	due := slices.DeleteFunc(slices.Clone(w.unfinished), func(p *v1.SchedulePartition) bool {
+		return p.GetIncomplete() && p.GetName() > w.GetLatestPartition()
+	})
 	counts := map[string]int{}
-	for _, p := range w.unfinished {
+	for _, p := range due {
 		counts[p.GetState()]++
 	}
-	for _, p := range w.unfinished {
+	for _, p := range due {
 		reason := "partition " + p.GetName()
 		if others := counts[p.GetState()] - 1; others > 0 {
 			reason += fmt.Sprintf(" and %d more", others)
