@@ -55,6 +55,21 @@ func ParseAudit(data []byte) (AuditRecord, error) {
 	return r, err
 }
 
+// SinceLastAudit returns the time from the last audited command to this one, or 0 if there is none. It reads the keys of
+// all records.
+func (tx *Tx) SinceLastAudit() (time.Duration, error) {
+	var last []byte
+	tx.Range(auditPrefix, func(_ string, v Value) bool {
+		last = v.Data
+		return true
+	})
+	if last == nil {
+		return 0, nil
+	}
+	record, err := ParseAudit(last)
+	return max(tx.time.Sub(record.Time), 0), err
+}
+
 const (
 	outcomeOK      = "ok"
 	outcomeIgnored = "ignored"

@@ -210,12 +210,20 @@ func nextID(tx *barn.Tx) (uint64, error) {
 }
 
 // skipIDs leaves out the IDs that lost control nodes may have assigned. A job with such an ID would overwrite the
-// output file of another.
+// output file of another. An earlier recovery from the same backup may have assigned IDs too, so the gap grows with time.
 func skipIDs(tx *barn.Tx) error {
-	const skipped = 1_000_000
+	const perSecond, most = 50, 2_000_000_000 // Slurm's clients hold an ID in 32 bits.
 	id, _, err := lastID.Get(tx, "")
 	if err != nil {
 		return err
+	}
+	skipped := uint64(1_000_000)
+	if tx.Has(feature.JobIDsByTime) {
+		age, err := tx.SinceLastAudit()
+		if err != nil {
+			return err
+		}
+		skipped += uint64(min(age.Seconds()*perSecond, most))
 	}
 	return lastID.Put(tx, "", id+skipped)
 }
