@@ -13,8 +13,9 @@ func TestContractsOfMembers(t *testing.T) {
 		contract, result string
 		want             []string
 	}{
-		"object":     {person, "[{'a': 1}, None, {}]", []string{`1,"{""a"":1`, `x.a breaks the rule \"required`}},
-		"wrong type": {person, "[{'a': 1}, {'a': 1.5}, {}]", []string{"has type double instead of int64"}},
+		"object":       {person, "[{'a': 1}, None, {}]", []string{`1,"{""a"":1`, `x.a breaks the rule \"required`}},
+		"other member": {person, "[{'a': 1}, {'a': 1, 'more': 2}]", []string{"more"}},
+		"wrong type":   {person, "[{'a': 1}, {'a': 1.5}, {}]", []string{"has type double instead of int64"}},
 		"list of structs": {
 			"logicalType: array, items: {" + person + "}", "pa.array([[{'a': 1, 's': 's'}], None, [None, {'a': 1, 's': 't'}]])",
 			[]string{`1,"[{`, "\n2,\n", `x[1].s breaks the rule \"pattern`},

@@ -56,8 +56,8 @@ func run(o options) error {
 // throwawaySuffix is the suffix of the marker file that is created next to every directory used for -dir.
 const throwawaySuffix = ".lock"
 
-// isPersistent reports whether dir contains a cluster and has no throwaway marker. Such a cluster may come from
-// release 0.2, which preserved -dir across restarts.
+// isPersistent reports whether dir contains a cluster and has no throwaway marker. Somebody may still need such a
+// cluster, so it is never emptied.
 func isPersistent(dir string) bool {
 	_, clusterErr := os.Stat(filepath.Join(dir, "lock"))
 	_, markerErr := os.Stat(dir + throwawaySuffix)

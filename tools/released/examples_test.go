@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -51,6 +52,10 @@ func TestExamplesOfThePreviousRelease(t *testing.T) {
 	}
 	for _, file := range pipelines {
 		run(".", runink, "check", file)
+		planOf := func() string { return run(".", runink, "plan", "--offline", "--output", "json", file) }
+		if with, without := withLanguage(t, file, languageAnnotation, planOf), withLanguage(t, file, "", planOf); with != without {
+			t.Errorf("%s has this plan with %s:\n%s\nand this one without:\n%s", file, languageAnnotation, with, without)
+		}
 	}
 	run("tickets", runink, "test", "tickets.dsl")
 	run("accounting", runink, "run", "--local", "usage.dsl")
@@ -60,4 +65,21 @@ func TestExamplesOfThePreviousRelease(t *testing.T) {
 	if out := run("flights", runink, "run", "--local", "states.dsl"); !strings.Contains(out, "state,flights,mean_delay\nME,41,12.585365853658537\n") {
 		t.Errorf("unexpected result of states.dsl:\n%s", out)
 	}
+}
+
+const languageAnnotation = `@language("0.5")`
+
+// withLanguage gives a file the annotation, or none, and returns its plan without what depends on the file's text.
+func withLanguage(t *testing.T, file, annotation string, planOf func() string) string {
+	t.Helper()
+	original, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := strings.ReplaceAll(string(original), languageAnnotation, "")
+	at := regexp.MustCompile(`(?m)^\s*(Feature|Scenario):`).FindStringIndex(text)[0]
+	if err := os.WriteFile(file, []byte(text[:at]+annotation+"\n"+text[at:]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return regexp.MustCompile(`(?m)^\s*"(code_digest|declarations_digest|text|line)":.*\n`).ReplaceAllString(planOf(), "")
 }

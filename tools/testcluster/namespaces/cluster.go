@@ -163,7 +163,7 @@ func (c *Cluster) Bootstrap(ctx context.Context, n *Node, extraArgs ...string) (
 			return a.out, a.err
 		case <-time.After(100 * time.Millisecond):
 		}
-		// Restart the server, as PID 1 would. Release 0.1 exits if it loses leadership during bootstrap.
+		// Restart the server, as PID 1 would.
 		if !n.Running(Server) {
 			if err := n.Start(Server); err != nil {
 				return "", errors.Join(err, (<-done).err)

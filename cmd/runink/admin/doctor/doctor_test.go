@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -241,6 +242,10 @@ func TestDoctorNodeChecks(t *testing.T) {
 				}
 			}
 		})
+	}
+	warns := func(f Finding) bool { return f.Name == "disks" && f.Result == Warning && f.NextStep != "" }
+	if all := nodeChecks(healthy(), leader, []*v1.HealthProblem{health.LowDiskOf("n2")}); !slices.ContainsFunc(all, warns) {
+		t.Errorf("a disk that fills up has the findings %+v, want a warning", all)
 	}
 }
 
