@@ -205,6 +205,9 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 				s.Out = os.Stdout
 			}
 		}
+		if err := s.RemoveAbandoned(); err != nil {
+			return nil, blockError(l.plan, &b, err)
+		}
 		l.sinks[b.Name] = s
 	}
 	var runs []*slice

@@ -41,7 +41,7 @@ func newTableSink(p *plan.Plan, b *plan.Block, params map[string]string, dir tab
 	if err != nil {
 		return nil, err
 	}
-	err = s.planVersion()
+	err = errs.Join(s.planVersion(), s.RemoveAbandoned())
 	s.rewrites, s.first = table.Rewrites(p, b), s.current.Version
 	return s, errs.Join(err, unlock())
 }

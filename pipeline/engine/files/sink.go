@@ -109,6 +109,7 @@ func (s *FileSink) Stage(context.Context, string) (io.Writer, error) {
 	if err != nil {
 		return nil, WrapError(op, err)
 	}
+	markInUse(f)
 	p := &filePart{f: f, w: f}
 	if !s.Temporary {
 		p.w = &writebackFile{File: f}
