@@ -86,7 +86,7 @@ func Impact(changes []Change) *v1.CatalogImpact {
 func CheckRequest(herd string, p *plan.Plan, params map[string]string) *v1.CheckCatalogRequest {
 	req := &v1.CheckCatalogRequest{Herd: herd, Pipeline: p.Name}
 	for _, port := range Ports(p, params) {
-		if port.Query() != "" { // Its columns are not those of any dataset.
+		if port.Query() != "" || port.Block.TableVersion != 0 { // Its columns are not the current ones of any dataset.
 			continue
 		}
 		stored := slices.DeleteFunc(slices.Clone(port.Schema.Fields), port.describesChange)
