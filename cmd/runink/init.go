@@ -47,14 +47,6 @@ existing pipeline is never overwritten.`,
 				return errs.E(errs.Invalid, op, "a pipeline cannot reference the file %q: braces and control characters are not allowed in its name", name).
 					WithHint("rename the file to remove these characters")
 			}
-			if len(t.IgnoredPartitions) > 0 && (strings.Contains(name, "*") || files.IsDir(file)) {
-				if err := c.Flags().Set("hive-partitioning", "true"); err != nil {
-					return errs.Wrap(op, err)
-				}
-				if t, err = inspectFile(c, file, 0); err != nil {
-					return err
-				}
-			}
 			path := filepath.Join(dir, avoidSourceMatch(name, stem+".dsl"))
 			f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 			if errors.Is(err, os.ErrExist) {
@@ -65,7 +57,7 @@ existing pipeline is never overwritten.`,
 			}
 			reading, err := readOptionsFromFlags(c)
 			if err == nil {
-				t.ReadOptions.Types, t.ReadOptions.XML = t.SuggestedTypes(), reading.XML
+				t.ReadOptions.Types, t.ReadOptions.XML, t.ReadOptions.Partitions = t.SuggestedTypes(), reading.XML, reading.Partitions
 				_, err = f.WriteString(starterPipeline(name, stem, t))
 			}
 			if err = errors.Join(err, f.Close()); err != nil {

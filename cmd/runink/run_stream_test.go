@@ -142,8 +142,8 @@ func TestFollowWithAGoStepAndState(t *testing.T) {
 	}
 }
 
-// A resumed run keeps the columns that the first run inferred. Newer files may have different columns, and the state
-// of distinct depends on all of them.
+// A resumed run keeps the columns that the first run inferred. The state of distinct depends on all of them, so
+// a newer file with another column stops the stream.
 func TestFollowKeepsTheColumnsOfTheFirstRun(t *testing.T) {
 	dir := goModule(t, map[string]string{"in/2.csv": "id\n1\n", "ids.dsl": `@source("file://in/", follow=true)
 
@@ -164,8 +164,8 @@ func TestFollowKeepsTheColumnsOfTheFirstRun(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "in", "1.csv"), []byte("id,note\n1,a\n2,b\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if got := runUntilFirstLine(t, args...); got != `{"id":2}`+"\n" {
-		t.Errorf("second run printed %q, want only the new row, without the new column", got)
+	if out, stderr, _ := runink(t, "", args...); out != "" || !strings.Contains(stderr, `column "note", which the inferred schema lacks`) {
+		t.Errorf("second run printed %q and %q, want only an error about the new column", out, stderr)
 	}
 	if got := runUntilFirstLine(t, append(args, "--reread")...); !strings.HasPrefix(got, `{"id":1,"note":"a"}`) {
 		t.Errorf("run with --reread printed %q, want rows with the new column", got)

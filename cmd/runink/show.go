@@ -133,7 +133,7 @@ func inferFile(c *cobra.Command, file string, rows int) (*infer.Table, error) {
 	for i, f := range paths {
 		names[i] = files.PartitionName(".", f)
 	}
-	return t, t.Complete(names, nil, readOptions)
+	return t, t.Complete(names, nil, withDefaultPartitions(c, t, readOptions, file, names))
 }
 
 // inspectURI infers the schema of the data that a connector reads.
@@ -179,7 +179,15 @@ func inspectURI(c *cobra.Command, uri string, readOptions plan.ReadOptions, rows
 		return nil, err
 	}
 	t.SampledAll = t.SampledAll && !s.HasUnsampledFiles
-	return t, t.Complete(s.Names, s.Columns, readOptions)
+	return t, t.Complete(s.Names, s.Columns, withDefaultPartitions(c, t, readOptions, uri, s.Names))
+}
+
+// withDefaultPartitions gives options the partition columns that a @source has by default, unless the flag is set.
+func withDefaultPartitions(c *cobra.Command, t *infer.Table, options plan.ReadOptions, location string, paths []string) plan.ReadOptions {
+	if c.Flags().Changed("hive-partitioning") {
+		return options
+	}
+	return t.WithFoundPartitions(options, location, paths)
 }
 
 // printColumns adds the SQL types if the file declares them. Those of a text file depend on the language version.

@@ -324,6 +324,16 @@ func (f *partCodec) block(b *Block) {
 		codeList(f, &b.TableColumns, codeJSON)
 		codeOptional(f, &b.Range, codeJSON)
 	}
+	if f.version >= 6 {
+		codeOptional(f, &b.Guessed, (*partCodec).guesses)
+	}
+}
+
+func (f *partCodec) guesses(g *Guesses) {
+	f.strs(&g.Types)
+	f.strs(&g.NotNull)
+	f.bool(&g.NoOtherColumns)
+	f.bool(&g.NoTotals)
 }
 
 func (f *partCodec) metrics(m *Metrics) {

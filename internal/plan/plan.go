@@ -245,6 +245,8 @@ type Block struct {
 	// ReadOptions holds a source's file format options, or nil if it has none. A sink uses only Delimiter, Compression,
 	// Sheet and Partitions.
 	ReadOptions *ReadOptions `json:"reading,omitempty"`
+	// Guessed is nil if the compiler assumed nothing about the rows of a source or sink.
+	Guessed *Guesses `json:"guessed,omitempty"`
 	// MaxRejected is the number of rows that a source may reject before the run fails. It is either a count or a
 	// percentage of the rows read, such as "1%". If it is empty, the run fails only if all rows are rejected.
 	MaxRejected string `json:"max_rejected,omitempty"`

@@ -38,6 +38,10 @@ type InferredSource struct {
 	SampledShapes map[string]string `json:"sampled_shapes,omitempty"`
 	// NestedColumns lists the JSON columns of a CDC source that are arrays or records in their database.
 	NestedColumns []string `json:"nested_columns,omitempty"`
+	// DescribedColumns lists the columns that the connector reported, and DeclaredColumns those of them whose type it
+	// did not infer from their values. Both require plan version 6.
+	DescribedColumns []string `json:"described_columns,omitempty"`
+	DeclaredColumns  []string `json:"declared_columns,omitempty"`
 }
 
 // Flow holds the streaming settings of a block with unbounded rows: a streaming source or any block downstream of

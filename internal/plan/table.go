@@ -14,6 +14,11 @@ type TableOptions struct {
 	// SkipFooter is the number of non-blank rows to skip at the end. If it is nil, totals and footnotes are detected
 	// automatically.
 	SkipFooter *int `json:"skip_footer,omitempty"`
+	// SkipsPadding makes a source skip the lines at the end of a CSV file that have only separators. It requires plan
+	// version 6.
+	SkipsPadding bool `json:"skips_padding,omitempty"`
+	// PartitionColumns restricts ReadOptions.Partitions to these columns, unless it is empty. It requires plan version 6.
+	PartitionColumns []string `json:"partition_columns,omitempty"`
 	// Types holds the types that the source declares, by column name. They override the inferred types.
 	// For a sink, it holds the Shape of each column whose type in the file says less. The file records them in its metadata.
 	Types map[string]string `json:"types,omitempty"`

@@ -14,9 +14,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
-	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/infer"
-	"github.com/runink/runink/pipeline/local"
 )
 
 // copyPipeline returns a pipeline without a contract that copies a file. sourceArgs holds additional @source
@@ -78,17 +76,14 @@ func TestDirectoriesAndRecursiveWildcards(t *testing.T) {
 	run(t, dir, copyPipeline("nothing", "")).wantError(t, "contains no files to read")
 }
 
-func TestPartitionDirectoriesAreReported(t *testing.T) {
+func TestPartitionDirectoriesBecomeColumns(t *testing.T) {
 	dir := t.TempDir()
-	write(t, dir, "in/day=2024-05-01/a.csv", "id\n1\n")
-	run(t, dir, copyPipeline("in", "")).wantRows(t, `{"id":1}`)
-	if diags := warnings(t, dir); !strings.Contains(diags, `column "day" exists only in directory names`) || !strings.Contains(diags, "hive_partitioning=true") {
-		t.Errorf("unexpected diagnostics: %s", diags)
-	}
-	run(t, dir, copyPipeline("in", ", hive_partitioning=true")).wantRows(t, `{"id":1,"day":"2024-05-01"}`)
-	if diags := warnings(t, dir); strings.Contains(diags, "day") {
-		t.Errorf("unexpected diagnostics: %s", diags)
-	}
+	write(t, dir, "in/year=2024/id=9/a.csv", "id,n\n1,0\n")
+	write(t, dir, "in/year=2025/id=9/a.csv", "id,n\n2,0\n")
+	run(t, dir, copyPipeline("in/**/*.csv", "")).wantRows(t, `{"id":1,"n":0,"year":2024}`, `{"id":2,"n":0,"year":2025}`)
+	run(t, dir, copyPipeline("in/year=2024", "")).wantRows(t, `{"id":1,"n":0}`)
+	run(t, dir, copyPipeline("in", ", hive_partitioning=false")).wantRows(t, `{"id":1,"n":0}`, `{"id":2,"n":0}`)
+	run(t, dir, copyPipeline("in/year=2024/", ", hive_partitioning=true")).wantRows(t, `{"id":9,"n":0,"year":2024}`)
 }
 
 // oneRow returns a Parquet file with one row. It has a column id and, unless node is nil, a column v.
@@ -119,7 +114,7 @@ func TestTypedSchemasAreMerged(t *testing.T) {
 		name         string
 		first, next  parquet.Node
 		a, b         any
-		want1, want2 string // want1 is empty if the first row must be rejected
+		want1, want2 string // want1 is empty if the run must fail
 	}{
 		{"a column is added", nil, text, nil, "SPRING", "null", `"SPRING"`},
 		{"a column is dropped", long, nil, int64(7), nil, "7", "null"},
@@ -140,8 +135,8 @@ func TestTypedSchemasAreMerged(t *testing.T) {
 			got, second := run(t, dir, copyPipeline("in", "")), `{"id":2,"v":`+tc.want2+"}"
 			if tc.want1 != "" {
 				got.wantRows(t, `{"id":1,"v":`+tc.want1+"}", second)
-			} else if got.err != nil || !slices.Equal(got.rows, []string{second}) || !strings.Contains(got.deadLetters[0], "9007199254740993") {
-				t.Errorf("rows = %s, dead letters = %s, err = %v; want row 1 rejected and row 2 kept", got.rows, got.deadLetters, got.err)
+			} else {
+				got.wantError(t, `column "v" does not fit`)
 			}
 		})
 	}
@@ -182,15 +177,10 @@ func TestColumnOfALateFile(t *testing.T) {
 			write(t, dir, fmt.Sprintf("in/%03d.%s", i, suffix), files[i/101])
 		}
 		got := run(t, dir, copyPipeline("in", ""))
-		switch {
-		case got.err != nil || len(got.rows) != 102:
-			t.Errorf("%s: got %d rows, %v; want 102 rows", suffix, len(got.rows), got.err)
-		case suffix == "parquet":
-			if got.rows[101] != `{"id":2,"v":"x"}` {
-				t.Errorf("unexpected last row %s", got.rows[101])
-			}
-		case !strings.Contains(got.notes, "101."+suffix+`: column "v" is ignored`):
-			t.Errorf("%s: unexpected notes %q", suffix, got.notes)
+		if suffix != "parquet" {
+			got.wantError(t, `column "v", which the inferred schema lacks`)
+		} else if got.err != nil || len(got.rows) != 102 || got.rows[101] != `{"id":2,"v":"x"}` {
+			t.Errorf("got %s, %v; want 102 rows, and v in the last one", got.rows, got.err)
 		}
 	}
 }
@@ -201,25 +191,5 @@ func TestTypeWithoutAValueIsAGuess(t *testing.T) {
 	write(t, dir, "p.dsl", copyPipeline("in.csv", ""))
 	if diags := warnings(t, dir); !strings.Contains(diags, `column "refund" has no value in the first`) || strings.Contains(diags, `"note"`) {
 		t.Errorf("unexpected diagnostics: %s", diags)
-	}
-}
-
-// A file that is added after the pipeline was compiled must match the types of the other files.
-func TestLaterFileLosesNoDigits(t *testing.T) {
-	dir := t.TempDir()
-	write(t, dir, "in/1", oneRow(t, 1, parquet.Int(64), int64(1)))
-	write(t, dir, "p.dsl", copyPipeline("in", ""))
-	r, err := compile.Compile(t.Context(), filepath.Join(dir, "p.dsl"))
-	if err != nil || r.Diags.HasErrors() {
-		t.Fatal(err, r.Diags.Render())
-	}
-	write(t, dir, "in/2", oneRow(t, 2, parquet.String(), "007"))
-	write(t, dir, "in/3", oneRow(t, 3, parquet.String(), "7"))
-	if _, err := local.Run(t.Context(), r.Plans[0], dir, nil, stock.Program(), local.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	rows, bad := lines(t, dir, "out.jsonl"), lines(t, dir, "bad.jsonl")
-	if !slices.Equal(rows, []string{`{"id":1,"v":1}`, `{"id":3,"v":7}`}) || !strings.Contains(bad[0], "007") {
-		t.Errorf("rows = %s, dead letters = %s; want rows 1 and 3, and \"007\" rejected", rows, bad)
 	}
 }

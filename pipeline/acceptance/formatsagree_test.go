@@ -21,7 +21,7 @@ func TestFormatsAgreeOnUntidyNumbers(t *testing.T) {
 		{"spellings in XML", "in.xml", `<r><p s=".5" n=".5"/><p s="x" n="−2"/></r>`, "", steps(`"derive", n="n * 3"`), `{"s":".5","n":1.5} {"s":"x","n":-6}`, ""},
 		{"a repeated header", "in.xlsx", sheet("s|n\na|1\n\ns|n\nc|2"), "", nil, `{"s":"a","n":1} {"s":"c","n":2}`, "row 4 repeats the header"},
 		{"a value like the only name", "in.xlsx", sheet("s\na\ns"), "", nil, `{"s":"a"} {"s":"s"}`, ""},
-		{"a shifted value", "in.txt", "s         n\na         1\nb    2\n", "", nil, `{"s":"a","n":1} {"s":"b    2","n":null}`, "line 3 may not fit"},
+		{"a shifted value", "in.txt", "s         n\na         1\nb    2\n", "", nil, "", "line 3 does not fit"},
 	})
 }
 

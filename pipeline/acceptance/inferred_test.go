@@ -106,7 +106,7 @@ func TestInferredTypes(t *testing.T) {
 		{"years are names, other numbers are not", "land,1990,2000\nx,1,2\n", "land:string 1990:int64 2000:int64", ""},
 		{"no header", "1,x\n2,y\n", "c1:int64 c2:string", ""},
 		{"a title", "Sales of May,,\n\na,b,c\n1,2,3\n", "a:int64 b:int64 c:int64", ""},
-		{"row numbers without a name", ",a,b\n0,x,3\n1,y,4\n", "a:string b:int64", ""},
+		{"row numbers without a name", ",a,b\n0,x,3\n1,y,4\n", "c1:int64 a:string b:int64", ""},
 		{"NA that is a country", "id,land,sum\n1,NA,5\n2,DE,NA\n", "id:int64 land:string sum:int64?", ""},
 		{"blank last rows", "a,b\n1,x\n,\n", "a:int64 b:string", ""},
 		{"a broken line", `{"a":1}` + "\n" + `{"b":1}` + "\n" + `{"a":2,"b":}` + "\n", "a:int64? b:int64?", ""},

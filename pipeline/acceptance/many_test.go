@@ -66,7 +66,7 @@ func runManyFiles(t *testing.T, files map[string]string, sink string) (out, bad 
 // Each file is read independently, so the files may differ in every property that is detected automatically.
 func TestManyFiles(t *testing.T) {
 	out, bad, notes, err := runManyFiles(t, map[string]string{
-		"sales/2.csv":    "price;id\n2.5;3\nx;4\n",
+		"sales/2.csv":    "price;id\n2.5;3\nx;4;5\n",
 		"sales/1.csv":    "id,price\n1,0.5\n2,1.5\n",
 		"sales/3.csv.gz": gzipped(t, "id,price\n5,1\n"),
 		"sales/4.csv":    "id,price\n",

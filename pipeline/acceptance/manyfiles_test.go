@@ -35,9 +35,7 @@ func TestFilesThatDiffer(t *testing.T) {
 	}
 	// Inference sees only a sample of a large file.
 	write(t, dir, "in/e.csv", "zip,n\n"+strings.Repeat("1,1\n", 50_000)+"2,+3\n3,04\n")
-	if got := run(t, dir, dsl); got.err != nil || len(got.deadLetters) != 2 || !strings.Contains(got.deadLetters[1], "may be a code") {
-		t.Errorf("dead letters = %s, err = %v; want 2, the second with \"may be a code\"", strings.Join(got.deadLetters, "\n"), got.err)
-	}
+	run(t, dir, dsl).wantError(t, "may be a code")
 
 	empty := t.TempDir()
 	write(t, empty, "in/a.csv", "")

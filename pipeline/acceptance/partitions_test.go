@@ -51,17 +51,12 @@ func TestPartitions(t *testing.T) {
 	}
 }
 
-// Without hive_partitioning=true, directory names are ignored. The run fails if the contract needs a partition
-// column.
-func TestPartitionsAreOptIn(t *testing.T) {
+// A source with a contract reads directory names only with hive_partitioning=true.
+func TestPartitionsOfAContractAreOptIn(t *testing.T) {
 	dir := contractsModule(t)
 	write(t, dir, "in/shop=01/day=2024-05-01/a.csv", "n\n1\n")
-	dsl := strings.NewReplacer("EXT", "csv", ", hive_partitioning=true", "", "CONTRACT", "").Replace(partitionedDSL)
-	if got := run(t, dir, dsl); got.err != nil || !slices.Equal(got.rows, []string{`{"n":1}`}) {
-		t.Errorf("without a contract: rows = %s, %v; want only column n", got.rows, got.err)
-	}
 	write(t, dir, "contracts/day.go", "package contracts\n\ntype Sold struct {\n\tN int\n\tShop string\n}\n")
-	dsl = strings.NewReplacer("EXT", "csv", ", hive_partitioning=true", "", "CONTRACT", `@contract("contracts.Sold")`).Replace(partitionedDSL)
+	dsl := strings.NewReplacer("EXT", "csv", ", hive_partitioning=true", "", "CONTRACT", `@contract("contracts.Sold")`).Replace(partitionedDSL)
 	if got := run(t, dir, dsl); got.err == nil || !strings.Contains(fmt.Sprintf("%+v", got.err), `column "shop" not found`) {
 		t.Errorf("with a contract: rows = %s, %v; want an error that column shop is missing", got.rows, got.err)
 	}
@@ -124,7 +119,7 @@ func TestPartitionColumnsOfEveryType(t *testing.T) {
 					`{"n":1,"year":2023,"day":"2023-05-01","ok":true,"shop":"","at":"2023-05-01T08:00:00Z"}`,
 					`{"n":2,"year":2024,"day":"2024-05-01","ok":false,"shop":null,"at":"2024-05-01T09:30:00Z"}`)
 				if omit {
-					run(t, dir, readPipeline("in/", "")).wantRows(t, `{"n":1}`, `{"n":2}`)
+					run(t, dir, readPipeline("in/", ", hive_partitioning=false")).wantRows(t, `{"n":1}`, `{"n":2}`)
 				}
 			})
 		}

@@ -77,6 +77,9 @@ func (g *untidyFiles) pipeline(dir string) (dsl, data string) {
 	g.usual = strings.Fields(g.pick("1 9 10", "1 9 10", "2.5 3", "2024-05-01", "true false", "a b"))
 	g.odd = []string{g.pick("", " ", ".5"), g.pick("", " ", "\u00a0", "-.5", "−2", "NA", "x", "4")}
 	format := g.pick("csv", "txt", "jsonl", "jsonl", "xlsx", "xlsx", "xml", "xml", "xml")
+	if format == "jsonl" && g.odd[1] == "NA" { // The previous release replaced it with null in a copy.
+		g.odd[1] = "x"
+	}
 	for i := range 1 + g.IntN(4)/3 {
 		content := g.file(format)
 		write(g.t, dir, fmt.Sprintf("in%d.%s", i, format), content)
@@ -98,7 +101,7 @@ func (g *untidyFiles) pipeline(dir string) (dsl, data string) {
 	return strings.ReplaceAll(dsl, "$", column), data
 }
 
-// A pipeline that succeeds with the previous release must give the same rows.
+// A pipeline that has a right result with the previous release must give the same rows.
 //
 //test:covers pipeline/format pipeline/infer pipeline/compile pipeline/lang
 func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
@@ -123,7 +126,12 @@ func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
 				t.Fatal(err)
 			}
 			want := lines(t, dir, "out.jsonl")
+			rejected := strings.Join(lines(t, dir, "bad.jsonl"), "")
 			got := run(t, dir, dsl)
+			isMisaligned := strings.Contains(fmt.Sprint(got.err), "does not fit the detected columns")
+			if strings.Contains(rejected, `"field":`) || isMisaligned { // A guess may have cost it rows, or shifted their values.
+				return
+			}
 			if got.err != nil || !slices.Equal(got.rows, want) {
 				t.Errorf("%s%sgot  %s, %v\nwant %s", data, strings.ReplaceAll(dsl, "\n\n", " "), got.rows, got.err, want)
 			}

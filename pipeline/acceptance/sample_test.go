@@ -9,16 +9,6 @@ import (
 	"github.com/runink/runink/tools/testenv"
 )
 
-func TestKeyBeyondTheSampleIsReported(t *testing.T) {
-	dir := t.TempDir()
-	row := `{"note":"` + strings.Repeat("x", 1<<10) + `"}` + "\n"
-	write(t, dir, "in.jsonl", strings.Repeat(row, 9<<10)+`{"Note":"a"}`+"\n"+`{"note":"b","coupon":"SPRING"}`+"\n")
-	got := run(t, dir, copyPipeline("in.jsonl", ""))
-	if got.err != nil || strings.Count(got.notes, "is ignored") != 1 || !strings.Contains(got.notes, `column "coupon" is ignored`) {
-		t.Errorf("notes = %q, %v; want only column coupon reported as ignored", got.notes, got.err)
-	}
-}
-
 // sampledFiles is the number of a source's text files that inference samples.
 const sampledFiles = 100
 
@@ -33,48 +23,49 @@ func writeBeyondSample(t *testing.T, dir, suffix, sampled, unsampled string) {
 
 func TestValuesBeyondTheSample(t *testing.T) {
 	testenv.Needs(t, testenv.Time)
-	const reject, rounded, gaps, twice = "@nulls(reject)\n", "would lose digits", "has missing values", "two keys for column"
+	const reject, rounded, gaps, twice, lacks = "@nulls(reject)\n", "would lose digits", "is missing a value", "two keys for this column", "the inferred schema lacks"
+	manyRows := strings.Repeat(`{"a_b":2}`+"\n", 201)
 	for _, tc := range []struct {
 		name, above, suffix, sampled, late string
-		row, rejected, note                string
+		row, failure                       string
 	}{
-		{"a long integer in CSV", "", "csv", "x\n1.5\n", "x\n9007199254740993\n", "", rounded, ""},
-		{"a long amount with a comma", "", "csv", "x;y\n1,5;a\n", "x;y\n1234567890123456,78;a\n", "", rounded, ""},
-		{"a long integer in JSON", "", "jsonl", `{"x":1.5}`, `{"x":9007199254740993}`, "", rounded, ""},
-		{"in quotes", "", "jsonl", `{"x":1.5}`, `{"x":"9007199254740993"}`, "", rounded, ""},
-		{"in a list", "", "jsonl", `{"x":[1.5]}`, `{"x":[12345678901234567891]}`, "", rounded, ""},
-		{"in a list in CSV", "", "csv", "x,y\n[1.5],a\n", "x,y\n[12345678901234567891],a\n", "", rounded, ""},
-		{"a float with all its digits", "", "csv", "x\n1.5\n", "x\n0.10000000000000001\n", `{"x":0.1}`, "", ""},
-		{"a thousand or one", "", "csv", "x;y\n5;a\n", "x;y\n1.000;a\n", "", "may be a thousand", ""},
-		{"one beside a float", "", "csv", "x;y\n5;0.5\n", "x;y\n1.000;1\n", `{"x":1,"y":1}`, "", ""},
-		{"a fraction of a second", "", "csv", "x\n2024-01-31 10:00:00\n", "x\n2024-01-31 10:00:00.25\n", `{"x":"2024-01-31 10:00:00.25"}`, "", ""},
-		{"a time among dates", "", "csv", "x\n2024-01-31\n", "x\n2024-01-31 10:00:00\n", "", "not a time", ""},
-		{"a null among texts", reject, "jsonl", `{"x":"a"}`, `{"x":null}`, `{"x":""}`, "", gaps},
-		{"an empty field among texts", reject, "csv", "x,y\n1,a\n", "x,y\n1,\n", `{"x":1,"y":""}`, "", gaps},
-		{"a bad record is no gap", reject, "csv", "x,y\n1,a\n", "x,y\nb,a\n", "", "not an integer", ""},
-		{"a null among numbers", reject, "jsonl", `{"x":1}`, `{"x":null}`, "", "missing", ""},
-		{"nulls as in SQL", "", "jsonl", `{"x":1,"y":"a"}`, `{"x":null}`, `{"x":null,"y":null}`, "", `key "y" not found`},
-		{"empty fields as in SQL", "", "csv", "x,y,z\n1,a,b\n", "x,y,z\n,,b\n", `{"x":null,"y":null,"z":"b"}`, "", ""},
-		{"a second spelling behind the name", "", "jsonl", `{"a_b":1}`, `{"a_b":2}` + strings.Repeat("\n{\"a_b\":2}", 200) + "\n" + `{"a_b":3,"A_B":4}`, `{"a_b":3}`, "", twice},
-		{"and before it", "", "jsonl", `{"a_b":1}`, `{"a_b":2}` + strings.Repeat("\n{\"a_b\":2}", 200) + "\n" + `{"A_B":4,"a_b":3}`, `{"a_b":3}`, "", twice},
-		{"another way to write words", "", "jsonl", `{"a_b":1}`, `{"a_b":3,"aB":4}`, `{"a_b":3}`, "", `column "aB" is ignored`},
-		{"a second spelling in CSV", "", "csv", "id\n1\n", "ID,id\n2,3\n", `{"id":3}`, "", `column "ID" is ignored`},
+		{"a long integer in CSV", "", "csv", "x\n1.5\n", "x\n9007199254740993\n", "", rounded},
+		{"a long amount with a comma", "", "csv", "x;y\n1,5;a\n", "x;y\n1234567890123456,78;a\n", "", rounded},
+		{"a long integer in JSON", "", "jsonl", `{"x":1.5}`, `{"x":9007199254740993}`, "", rounded},
+		{"in quotes", "", "jsonl", `{"x":1.5}`, `{"x":"9007199254740993"}`, "", rounded},
+		{"in a list", "", "jsonl", `{"x":[1.5]}`, `{"x":[12345678901234567891]}`, "", rounded},
+		{"in a list in CSV", "", "csv", "x,y\n[1.5],a\n", "x,y\n[12345678901234567891],a\n", "", rounded},
+		{"a float with all its digits", "", "csv", "x\n1.5\n", "x\n0.10000000000000001\n", `{"x":0.1}`, ""},
+		{"a thousand or one", "", "csv", "x;y\n5;a\n", "x;y\n1.000;a\n", "", "may be a thousand"},
+		{"one beside a float", "", "csv", "x;y\n5;0.5\n", "x;y\n1.000;1\n", `{"x":1,"y":1}`, ""},
+		{"a fraction of a second", "", "csv", "x\n2024-01-31 10:00:00\n", "x\n2024-01-31 10:00:00.25\n", `{"x":"2024-01-31 10:00:00.25"}`, ""},
+		{"a time among dates", "", "csv", "x\n2024-01-31\n", "x\n2024-01-31 10:00:00\n", "", "not a time"},
+		{"a null among texts", reject, "jsonl", `{"x":"a"}`, `{"x":null}`, "", gaps},
+		{"an empty field among texts", reject, "csv", "x,y\n1,a\n", "x,y\n1,\n", "", gaps},
+		{"a null among numbers", reject, "jsonl", `{"x":1}`, `{"x":null}`, "", gaps},
+		{"nulls as in SQL", "", "jsonl", `{"x":1,"y":"a"}`, `{"x":null}`, `{"x":null,"y":null}`, ""},
+		{"empty fields as in SQL", "", "csv", "x,y,z\n1,a,b\n", "x,y,z\n,,b\n", `{"x":null,"y":null,"z":"b"}`, ""},
+		{"another spelling", "", "jsonl", `{"a_b":1}`, `{"A_B":3}`, `{"a_b":3}`, ""},
+		{"a new key without a value", "", "jsonl", `{"a":1}`, `{"a":3,"b":null}`, `{"a":3}`, ""},
+		{"a second spelling behind the name", "", "jsonl", `{"a_b":1}`, manyRows + `{"a_b":3,"A_B":4}`, "", twice},
+		{"and before it", "", "jsonl", `{"a_b":1}`, manyRows + `{"A_B":4,"a_b":3}`, "", twice},
+		{"another way to write words", "", "jsonl", `{"a_b":1}`, `{"a_b":3,"aB":4}`, "", lacks},
+		{"a second spelling in CSV", "", "csv", "id\n1\n", "ID,id\n2,3\n", "", lacks},
+		{"a field without a name", "", "csv", "a,b,\n1,2,\n", "a,b,\n3,4,\n5,6,7\n8,9,\n", "", `column "c3"`},
+		{"a field without a header", "", "csv", "1,2\n3,4\n", "5,6,7\n", "", `column "c3"`},
+		{"an attribute", "", "xml", "<r><p>a</p><p>b</p></r>", `<r><p n="1">c</p><p>d</p></r>`, "", lacks},
+		{"an element that repeats", "", "xml", "<r><p><a><t>x</t></a></p><p/></r>", "<r><p><a><t>x</t><t>y</t></a></p><p/></r>", "", "repeats only in rows that were not sampled"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := t.TempDir()
 			writeBeyondSample(t, dir, tc.suffix, tc.sampled, tc.late)
 			got := run(t, dir, tc.above+copyPipeline("in", ""))
-			if got.err != nil {
-				t.Fatal(got.err)
+			if tc.failure != "" {
+				got.wantError(t, tc.failure)
+				return
 			}
-			if late := got.rows[sampledFiles:]; tc.row == "" && len(late) > 0 || tc.row != "" && !slices.Contains(late, tc.row) {
-				t.Errorf("got %.300s, want %s", fmt.Sprint(late), tc.row)
-			}
-			if bad := strings.Join(got.deadLetters, ""); !strings.Contains(bad, tc.rejected) || tc.rejected == "" && bad != "" {
-				t.Errorf("dead letters = %s, want %q", bad, tc.rejected)
-			}
-			if !strings.Contains(got.notes, tc.note) || tc.note == "" && strings.Contains(got.notes, "column") {
-				t.Errorf("got the notes %q, want %q", got.notes, tc.note)
+			if got.err != nil || !slices.Equal(got.rows[sampledFiles:], []string{tc.row}) || strings.Join(got.deadLetters, "") != "" || strings.Contains(got.notes, "column") {
+				t.Errorf("got %s, dead letters %s, notes %q, %v; want the last row %s", got.rows, got.deadLetters, got.notes, got.err, tc.row)
 			}
 		})
 	}

@@ -85,5 +85,5 @@ func TestValuesAroundTheRowsStaySingle(t *testing.T) {
 	const user = `"flow_request":{"user":{"id":"u1","role":["a","b"]}}`
 	checkAll(t, []fileCase{{"two levels down", "in.xml", around, ", parents=true, element=bin", nil, `{"n":1,` + user + `} {"n":2,` + user + `}`, ""}})
 	const orders = `<all><order><tag>x</tag><item n="1"/></order><order><tag>y</tag><tag>z</tag><item n="2"/></order></all>`
-	checkAll(t, []fileCase{{"repeated", "in.xml", orders, ", parents=true, element=item", nil, `{"n":1,"order_tag":"x"} {"n":2,"order_tag":null}`, "<tag> repeats within <order>"}})
+	checkAll(t, []fileCase{{"repeated", "in.xml", orders, ", parents=true, element=item", nil, "", "<tag> repeats within <order>"}})
 }

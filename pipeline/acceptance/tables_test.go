@@ -78,8 +78,8 @@ func TestLocatingTheTableInText(t *testing.T) {
 		{"labels above texts", "in.csv", "List:,Staff\n\nname,city\nAda,Oslo\nBo,Rome\n", "", nil, `{"name":"Ada","city":"Oslo"} {"name":"Bo","city":"Rome"}`, "line 3"},
 		{"a blank line among records", "in.csv", "name,city\nAda,Oslo\n\nBo,Rome\nCy,Lima\n", "", steps(`"limit", n=1`), `{"name":"Ada","city":"Oslo"}`, ""},
 		{"names that a pipeline relies on", "in.csv", "Account:,A17\nPeriod:,May\n\n" + days, "", steps(`"select", fields=[A17]`, `"limit", n=1`), `{"A17":"May"}`, ""},
-		{"a header with one name", "in.csv", "id,,\n1,a,b\n2,c,d\n", "", steps(`"select", fields=[id]`), `{"id":1} {"id":2}`, "column 2 has no name"},
-		{"a header with its last name", "in.csv", ";;;day\na;b;1;2024-05-01\nc;d;2;2024-05-02\n", "", steps(`"select", fields=[day]`), `{"day":"2024-05-01"} {"day":"2024-05-02"}`, "column 1 has no name"},
+		{"a header with one name", "in.csv", "id,,\n1,a,b\n2,c,d\n", "", nil, `{"id":1,"c2":"a","c3":"b"} {"id":2,"c2":"c","c3":"d"}`, ""},
+		{"a header with its last name", "in.csv", ";;;day\na;b;1;2024-05-01\nc;d;2;2024-05-02\n", "", steps(`"select", fields=[day]`), `{"day":"2024-05-01"} {"day":"2024-05-02"}`, ""},
 		{"records that get wider", "in.csv", "name,city\nAda,Oslo\nCy,Paris,FR\nDi,Rome,IT\nEd,Bern,CH\nFo,Linz,AT\n", "", nil, "", "header_row="},
 		{"one column with separators", "in.csv", "tags\nred\nred;blue\ngreen;red\nblue;green\n", "", nil, "", "header_row="},
 		{"a title above texts", "in.csv", "Staff,,\nname,city,team\nAda,Oslo,a\n", "", nil, "", "header_row="},
@@ -98,7 +98,6 @@ func TestLocatingTheTableInText(t *testing.T) {
 		{"header_row within a field", "in.csv", "\"Sales\nfor May\"\n" + days, ", header_row=2", nil, "", "starts on line 1"},
 		{"a stray quote above the header", "in.csv", "\"Sales\n" + days, ", header_row=2", nil, want, ""},
 		{"skip_footer in fixed width", "in.txt", "day         amount\n2024-05-01       9\n2024-05-02       1\nend", ", skip_footer=1, format=fixed", nil, want, ""},
-		{"totals are told", "in.csv", "a,n\nx,1\ny,2\nTotal,3\n", "", steps(`"aggregate", key=[], n="sum(n)"`), `{"n":6}`, "skip_footer=1"},
 		{"header_row below the end", "in.csv", days, ", header_row=9", nil, "", "ends after line 3"},
 		{"columns of a text", "in.csv", days, `, range="B1:C9"`, nil, "", "columns only for a workbook"},
 		{"no header and a header", "in.csv", days, ", header=false, header_row=1", nil, "", "mutually exclusive"},
@@ -112,7 +111,7 @@ func TestWidthsInBytes(t *testing.T) {
 		{"detected", "in.txt", "Zürich 12\nBasel   34\n", keys, nil, want, "the widths are counted in bytes"},
 		{"characters", "in.txt", "Zürich  12\nBasel   34\n", keys, nil, want, ""},
 		{"named", "in.txt", "Zürich 12\nBasel   3\n", keys + ", width_unit=bytes", nil, strings.Replace(want, "34", "3", 1), ""},
-		{"in doubt", "in.txt", "Zürich 12\nBasel   3\n", keys, steps(`"select", fields=[c2]`), `{"c2":2} {"c2":3}`, "width_unit=bytes"},
+		{"in doubt", "in.txt", "Zürich 12\nBasel   3\n", keys, steps(`"select", fields=[c2]`), "", "only if they count bytes"},
 		{"two bytes in another encoding", "in.txt", "\x93\x8c\x8b\x9e    12\nOsaka   34\n", keys + ", encoding=shift-jis", nil, `{"c1":"東京","c2":12} {"c1":"Osaka","c2":34}`, "bytes"},
 	})
 }

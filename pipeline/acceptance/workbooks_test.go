@@ -13,6 +13,12 @@ import (
 // tableAttrs holds the attributes of a table.
 func workbook(t *testing.T, rows, extraXML, tableAttrs string) string {
 	t.Helper()
+	return workbookWithSheets(t, rows, extraXML, tableAttrs, "")
+}
+
+// workbookWithSheets is like workbook. otherSheets holds the elements of more sheets, for which the part d has a table.
+func workbookWithSheets(t *testing.T, rows, extraXML, tableAttrs, otherSheets string) string {
+	t.Helper()
 	var sheet, formats, styles strings.Builder
 	count := 0
 	for r, row := range strings.Split(rows, "\n") {
@@ -40,10 +46,11 @@ func workbook(t *testing.T, rows, extraXML, tableAttrs string) string {
 		sheet.WriteString("</row>")
 	}
 	return archiveOf(t,
-		"xl/workbook.xml", `<workbook><sheets><sheet name="S" id="s"/></sheets><calcPr fullCalcOnLoad="1"/></workbook>`,
-		"xl/_rels/workbook.xml.rels", `<r><r Id="s" Type="worksheet" Target="sheets/s.xml"/><r Id="y" Type="styles" Target="styles.xml"/></r>`,
+		"xl/workbook.xml", `<workbook><sheets><sheet name="S" id="s"/>`+otherSheets+`</sheets><calcPr fullCalcOnLoad="1"/></workbook>`,
+		"xl/_rels/workbook.xml.rels", `<r><r Id="s" Type="worksheet" Target="sheets/s.xml"/><r Id="d" Type="worksheet" Target="sheets/d.xml"/><r Id="y" Type="styles" Target="styles.xml"/></r>`,
 		"xl/styles.xml", "<s><numFmts>"+formats.String()+`</numFmts><cellXfs><xf numFmtId="0"/>`+styles.String()+"</cellXfs></s>",
 		"xl/sheets/s.xml", "<w><sheetData>"+sheet.String()+"</sheetData>"+extraXML+"</w>",
+		"xl/sheets/d.xml", "<w><sheetData><row><c><v>1</v></c><c><v>2</v></c></row></sheetData></w>",
 		"xl/sheets/_rels/s.xml.rels", `<r><r Id="t" Type="table" Target="../table.xml"/></r>`,
 		"xl/table.xml", "<table "+tableAttrs+"/>")
 }
@@ -73,6 +80,8 @@ func TestLocatingTheTableInASheet(t *testing.T) {
 		{"totals that are kept", "in.xlsx", totals, ", skip_footer=0", nil, want + ` {"shop":"Total","n":3}`, ""},
 		{"totals that are counted", "in.xlsx", totals, ", skip_footer=1", nil, want, ""},
 		{"a sum by hand", "in.xlsx", plain(shops + "\nall|=SUM(B2:B3)=3"), "", nil, want + ` {"shop":"all","n":3}`, "sum of the rows above in cell B4"},
+		{"its sum", "in.xlsx", plain(shops + "\nall|=SUM(B2:B3)=3"), "", steps(`"aggregate", key=[], n="sum(n)"`), "", "sum of the rows above in cell B4"},
+		{"a title that may be a record", "in.xlsx", plain("Staff\nname|city|team\nAda|Oslo|a"), "", nil, "", "header_row="},
 		{"footnotes", "in.xlsx", plain(shops + "\n\nSource: us\nAll rights"), "", nil, want, "from row 5 on"},
 		{"a last record with gaps", "in.xlsx", plain(shops + "\n\nc"), "", nil, want + ` {"shop":"c","n":null}`, ""},
 		{"a remark among records", "in.xlsx", plain("shop|n\na|1\n\nNote: x\nb|2"), "", steps(`"aggregate", key=[], n="count()"`), `{"n":3}`, ""},
@@ -85,11 +94,13 @@ func TestCellsOfASheet(t *testing.T) {
 	hours := plain("id|worked\n1|0.375@[h]:mm\n2|4.5@[h]:mm:ss\n3|-1.5@[mm]:ss")
 	const first = `{"region":"North","year":2024,"n":1} `
 	checkAll(t, []fileCase{
-		{"merged labels", "in.xlsx", regions, "", nil, first + `{"region":"North","year":null,"n":2}`, "numbers in merged cells such as B2:B3"},
-		{"merged amounts as a text and a time", "in.xlsx", workbook(t, "k|fee|h\na|€ 12.50|0.25@h:mm\nb", merged("B2:B3", "C2:C3"), ""), "", steps(`"filter", where="k == 'b'"`), `{"k":"b","fee":null,"h":null}`, "only in their first row"},
+		{"merged labels", "in.xlsx", regions, "", steps(`"select", fields=[region]`), `{"region":"North"} {"region":"North"}`, "numbers in merged cells"},
+		{"merged numbers", "in.xlsx", regions, "", nil, "", "numbers in merged cells such as B2:B3"},
+		{"merged amounts as a text", "in.xlsx", workbook(t, "k|fee|h\na|€ 12.50|0.25@h:mm\nb", merged("B2:B3", "C2:C3"), ""), "", steps(`"select", fields=[fee]`), "", "B2:B3"},
+		{"and as a time", "in.xlsx", workbook(t, "k|h\na|0.25@h:mm\nb", merged("B2:B3"), ""), "", nil, "", "B2:B3"},
 		{"merged=fill", "in.xlsx", regions, ", merged=fill", nil, first + `{"region":"North","year":2024,"n":2}`, ""},
 		{"merged=blank", "in.xlsx", regions, ", merged=blank", nil, first + `{"region":null,"year":null,"n":2}`, ""},
-		{"not calculated", "in.xlsx", plain("a|b\n2|=A2*2=0"), "", nil, `{"a":2,"b":0}`, "never calculated: cell B2"},
+		{"not calculated", "in.xlsx", plain("a|b\n2|=A2*2=0"), "", nil, "", "never calculated: cell B2"},
 		{"calculated", "in.xlsx", plain("a|b\n2|=A2*2=4"), "", nil, `{"a":2,"b":4}`, ""},
 		{"errors", "in.xlsx", plain("a|b\n1|#DIV/0!\n2|#SPILL!\n3|4"), "", steps(`"aggregate", key=[], b="sum(b)"`), `{"b":4}`, "#DIV/0! in B2"},
 		{"durations", "in.xlsx", hours, "", steps(`"aggregate", key=[], most="max(worked)", least="min(worked)", all="sum(worked)"`), `{"most":"108:00:00","least":"-36:00:00","all":"81:00:00"}`, ""},
@@ -143,7 +154,6 @@ func TestSparseSheets(t *testing.T) {
 
 func TestWarningsOfASheetAreNotRepeated(t *testing.T) {
 	for message, rows := range map[string]string{
-		"never calculated":      "a|n\nx|=1+1=0",
 		"error cells":           "a|n\nx|1\ny|#N/A",
 		"sum of the rows above": "a|n\nx|1\ny|2\nall|=SUM(B2:B3)=3",
 	} {
@@ -153,5 +163,13 @@ func TestWarningsOfASheetAreNotRepeated(t *testing.T) {
 		if all := warnings(t, dir) + got.notes; got.err != nil || strings.Count(all, message) != 1 {
 			t.Errorf("want %q once, got %v:\n%s", message, got.err, all)
 		}
+	}
+}
+
+func TestFirstSheetWithoutRowsNamesTheOthers(t *testing.T) {
+	for _, rows := range []string{"", "Note", "Read me\nThe rows are in the next sheet", "Updated|May"} {
+		dir := t.TempDir()
+		write(t, dir, "in.xlsx", workbookWithSheets(t, rows, "", "", `<sheet name="Data" id="d"/>`))
+		run(t, dir, readPipeline("in.xlsx", "")).wantError(t, `the other sheets are "Data"`)
 	}
 }

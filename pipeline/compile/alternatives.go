@@ -26,6 +26,8 @@ func alternativeKey(a *lint.AmbiguousColumn) graph.Ref {
 	switch a.Kind {
 	case infer.Untidy:
 		return graph.Ref{Block: source, Field: untidyPrefix + a.Field.Name}
+	case infer.MissingWord:
+		return graph.Ref{Block: source, Field: wordPrefix + a.Field.Name}
 	case infer.RowText:
 		return graph.Ref{Block: source, Field: rowTextKey}
 	case infer.SingleValue:
@@ -36,7 +38,7 @@ func alternativeKey(a *lint.AmbiguousColumn) graph.Ref {
 	return graph.Ref{Block: source, Field: a.Field.Name}
 }
 
-const singlePrefix, plainPrefix, untidyPrefix, rowTextKey = "single ", "plain ", "untidy ", "row text"
+const singlePrefix, plainPrefix, untidyPrefix, wordPrefix, rowTextKey = "single ", "plain ", "untidy ", "word ", "row text"
 
 // applyReadAlternatives applies the alternatives that change how a source's files are converted. It must run before
 // schema inference.
@@ -72,7 +74,7 @@ func candidateGroups(ambiguous []*lint.AmbiguousColumn, hasErrors bool, src []by
 			if hasErrors && bytes.Contains(src, []byte(a.Field.Name)) {
 				untidy = append(untidy, []graph.Ref{alternativeKey(a)})
 			}
-		case a.Path != "" || a.Kind == infer.ShortClock:
+		case a.Path != "" || a.Kind == infer.ShortClock || a.Kind == infer.MissingWord:
 		case hasErrors && (bytes.Contains(src, []byte(a.Field.Name)) || a.Kind == infer.ListAsJSON || a.Kind == infer.DurationText || a.Kind == infer.DecimalText):
 			singles, byKind[a.Kind] = append(singles, []graph.Ref{alternativeKey(a)}), append(byKind[a.Kind], alternativeKey(a))
 		}
@@ -105,6 +107,8 @@ func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
 		if a.Chosen = s.alternatives[alternativeKey(a)]; a.Chosen && a.Kind == infer.PaddedNumber {
 			t.Retype(a.Field, a.Field.Type) // decoders reject 09 unless the type is declared explicitly
+		} else if a.Chosen && a.Kind == infer.MissingWord {
+			t.KeepWords(alternative)
 		} else if a.Chosen && a.Kind != infer.SimpleHeader && a.Path == "" {
 			t.Retype(a.Field, "")
 		}

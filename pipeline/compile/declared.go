@@ -54,6 +54,12 @@ func (s *scenario) schemaFromConnector(b *graph.Block, sample *connect.Sample, t
 		return nil
 	}
 	noteNativeTypes(b, sample, sc)
+	for _, column := range sample.Types {
+		b.DescribedColumns = append(b.DescribedColumns, column.Name)
+		if !slices.Contains(b.GuessedColumns, column.Name) {
+			b.DeclaredColumns = append(b.DeclaredColumns, column.Name)
+		}
+	}
 	return sc
 }
 

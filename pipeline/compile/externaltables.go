@@ -88,5 +88,6 @@ func (s *scenario) noteInspection(b *graph.Block, sc *graph.Schema) {
 	s.inspected.Source = plan.InferredSource{
 		Arguments: argsFingerprint(b), Format: cmp.Or(b.FileOptions().SourceFormat, b.Format), Fields: slices.Clone(sc.Fields), ReadOptions: b.ReadOptions,
 		NumericTextColumns: b.NumericTextColumns, SampledShapes: b.SampledShapes, NestedColumns: b.NestedColumns,
+		DescribedColumns: b.DescribedColumns, DeclaredColumns: b.DeclaredColumns,
 	}
 }

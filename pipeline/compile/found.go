@@ -93,6 +93,7 @@ func (s *scenario) inferOrReuseSchema(b *graph.Block) *graph.Schema {
 		sc.Name, sc.Contract, sc.Fields = b.Name, true, slices.Clone(previous.Fields)
 		b.ReadOptions, b.NumericTextColumns, sc = previous.ReadOptions, previous.NumericTextColumns, s.registerSchema(sc)
 		b.SampledShapes, b.NestedColumns = previous.SampledShapes, previous.NestedColumns
+		b.DescribedColumns, b.DeclaredColumns = previous.DescribedColumns, previous.DeclaredColumns
 		if known := s.inspectionOf(b); known != nil {
 			b.EstimatedRows = known.Rows
 		}
@@ -104,6 +105,7 @@ func (s *scenario) inferOrReuseSchema(b *graph.Block) *graph.Schema {
 	s.recordInference(b, func(f *plan.InferredSource) {
 		f.Fields, f.ReadOptions, f.NumericTextColumns = slices.Clone(sc.Fields), b.ReadOptions, b.NumericTextColumns
 		f.SampledShapes, f.NestedColumns = b.SampledShapes, b.NestedColumns
+		f.DescribedColumns, f.DeclaredColumns = b.DescribedColumns, b.DeclaredColumns
 	})
 	return s.widenColumns(b, sc)
 }

@@ -81,7 +81,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 		if err == nil {
 			b.EstimatedRows = extrapolateRows(t, &sample)
 			t.SampledAll = t.SampledAll && !sample.HasUnsampledFiles
-			err = t.Complete(sample.Names, sample.Columns, withQueryPartitions(b))
+			err = t.Complete(sample.Names, sample.Columns, withDefaultPartitions(b, t, sample.Names))
 		}
 		return s.schemaFromConnector(b, &sample, t, err, fail)
 	}
@@ -112,7 +112,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 	}
 	t, err := infer.Files(paths, b.Format, b.FileOptions(), format.SchemaOnly)
 	if err == nil {
-		err = t.Complete(names, nil, withQueryPartitions(b))
+		err = t.Complete(names, nil, withDefaultPartitions(b, t, names))
 	}
 	return s.schemaFromSample(b, t, err, filepath.Base(paths[0]), fail)
 }
@@ -124,11 +124,17 @@ func setSampledShape(b *graph.Block, column, shape string) {
 	b.SampledShapes[column] = shape
 }
 
-// withQueryPartitions returns a source's options. Unlike a @source, a table of a query has its partition columns by
-// default, as in other SQL engines.
-func withQueryPartitions(b *graph.Block) plan.ReadOptions {
+// withDefaultPartitions returns a source's options, with the default of hive_partitioning= if it has none. A table of a
+// query has all its partition columns, as in other SQL engines. A @source has those that it would otherwise lose.
+func withDefaultPartitions(b *graph.Block, t *infer.Table, paths []string) plan.ReadOptions {
 	options := b.FileOptions()
-	options.Partitions = options.Partitions || (b.Query != nil || b.Defined != "") && b.AST.Head.Arg("hive_partitioning") == nil
+	switch {
+	case b.AST.Head.Arg("hive_partitioning") != nil:
+	case b.Query != nil || b.Defined != "":
+		options.Partitions = true
+	default:
+		options = t.WithFoundPartitions(options, b.URI, paths)
+	}
 	return options
 }
 
@@ -163,7 +169,10 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 	b.FallbackColumns = t.FallbackColumns()
 	for _, n := range t.Notes {
 		if n.Topic == format.GuessedHeader {
-			return fail("its header is uncertain: "+n.Text, "set header_row= to the header's line number; if the file has only one column, set delimiter=comma")
+			return fail("its header is uncertain: "+n.Cause(), "%s", n.Remedy)
+		}
+		if n.Topic == format.Unreadable {
+			b.UnreadableColumns = append(b.UnreadableColumns, n.Column)
 		}
 		if n.Warning {
 			s.Diags.Add(lang.CodeContract, pos, width, "source %q: %s", b.Name, n.Text).Warn()
@@ -173,6 +182,7 @@ func (s *scenario) schemaFromSample(b *graph.Block, t *infer.Table, err error, f
 	if t.SampledAll {
 		b.EstimatedRows = float64(max(t.Sampled, 1))
 	}
+	t.SkipPadding()
 	t.SampledAll = t.SampledAll && !b.IsStreaming() // A followed source receives more rows after it was sampled.
 	if (s.nulls == plan.NullsSQL || s.hasQuery) && !s.sampledNulls && t.AllowNulls() {
 		s.unsampledNulls = true

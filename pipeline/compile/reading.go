@@ -98,7 +98,9 @@ func (s *scenario) parseReadOptions(b *graph.Block) {
 		case "null":
 			r.Null = a.Value.Strings()
 		case "decimal", "thousands":
-			csvOnly()
+			if b.Format != "xlsx" && b.Format != "xml" {
+				csvOnly()
+			}
 			if text == "\u2019" { // a typographic apostrophe is treated as a plain one
 				text = "'"
 			}

@@ -127,6 +127,8 @@ func (s *scenario) resolve() {
 	s.linter.CheckCollations()
 	s.linter.CheckIncrementalReads()
 	s.checkStreaming()
+	s.preferCopiedWords()
+	s.recordGuesses()
 	cdc.Check(s.Graph, s.loader, s.proposedWidenings)
 	cdc.PlanFeeds(s.Graph)
 	for _, check := range s.sinkChecks {

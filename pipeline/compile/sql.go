@@ -39,6 +39,7 @@ type expansion struct {
 	tables  map[string]*logical.Table
 	blocks  map[string]*graph.Block // by Table.Stream
 	aliases []*tableAlias
+	uses    []tableUse
 	views   map[*logical.Table]*sql.View // by placeholder
 
 	differences []difference
@@ -98,6 +99,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	s.connectBlock(b, nil, new(int))
 	b.SetQueryText(x.text)
 	x.markExcluding(steps)
+	x.markStarred()
 }
 
 // warnOfQuotedParams warns of '${name}', which tools that use text templates would substitute.

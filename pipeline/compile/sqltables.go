@@ -29,7 +29,8 @@ func (x *expansion) ownTableNames() []string {
 }
 
 // Table implements sql.Catalog.
-func (x *expansion) Table(name string, at int) (*logical.Table, error) {
+func (x *expansion) Table(name string, at int) (found *logical.Table, _ error) {
+	defer func() { x.uses = append(x.uses, tableUse{at, found}) }()
 	if alias := x.aliasNamed(name); alias != nil {
 		return x.aliasedTable(alias, at)
 	}
@@ -81,7 +82,8 @@ func (x *expansion) ownTable(name string, at int) (*logical.Table, error) {
 }
 
 // Read implements sql.Catalog.
-func (x *expansion) Read(uri string, options []sql.Arg, at int) (*logical.Table, error) {
+func (x *expansion) Read(uri string, options []sql.Arg, at int) (found *logical.Table, _ error) {
+	defer func() { x.uses = append(x.uses, tableUse{at, found}) }()
 	uri = uriOf(uri)
 	if len(options) == 0 {
 		if t, err := x.definedTable(uri, at); t != nil || err != nil {

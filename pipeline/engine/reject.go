@@ -33,11 +33,11 @@ func (in *blockInstance) rejectAll(from *vector.Origins, rejects []sdk.Reject) e
 // isRetraction reports whether rows retract earlier ones. Counts and quality rules have seen those, and skip these.
 func isRetraction(from *vector.Origins) bool { return from != nil && from.Retracts }
 
-// reject handles a rejected row according to the block's on_error setting.
+// reject handles a rejected row according to the block's on_error setting, unless the row is a misfit.
 func (in *blockInstance) reject(from *vector.Origins, r *sdk.Reject) error {
 	w, b := in.w, in.b
 	var failure error
-	if b.OnError != "skip" && (b.OnError == "fail" || len(b.rejected) == 0) {
+	if b.OnError != "skip" && (b.OnError == "fail" || len(b.rejected) == 0) || misfitOf(b.Block.Block, r) != nil {
 		if failure = w.failOn(b, from, r); failure == nil { // A held row is not counted, because no row is lost.
 			return nil
 		}
@@ -207,9 +207,13 @@ func (r *Run) rejectError(by *block, source string, rej *sdk.Reject, showDetails
 	if r.job.Plan.Stream != nil { // For rows that go to a table replica, adding a @dlq is not enough to divert them.
 		remedy = "change the pipeline to accept the row; to continue without it, give this block on_error=dlq and a @dlq, or on_error=skip"
 	}
-	err := errs.E(errs.Invalid, "reject row", "%s", reason)
+	op, m := "reject row", misfitOf(by.Block.Block, rej)
+	if m != nil {
+		op, reason, remedy = "", m.cause, m.remedy
+	}
+	err := errs.E(errs.Invalid, op, "%s", reason)
 	if rej.Err != nil && showDetails {
-		err = errs.E(errs.Invalid, "reject row", "%s: %w", reason, rej.Err)
+		err = errs.E(errs.Invalid, op, "%s: %w", reason, rej.Err)
 	}
 	if rej.Origin.Offset >= 0 {
 		unit := "byte"
@@ -219,7 +223,7 @@ func (r *Run) rejectError(by *block, source string, rej *sdk.Reject, showDetails
 		file, at := r.names.Find(source, rej.Origin.Offset)
 		err = err.At(fmt.Sprintf("%s at %s %d", cmp.Or(file, source), unit, at))
 	}
-	if rej.Err != nil && !showDetails {
+	if rej.Err != nil && !showDetails && m == nil {
 		return err.WithHint("the details quote the row, so they are not shown here, but a dead letter would store them sealed with the row: %s", remedy)
 	}
 	return err.WithHint("%s", remedy)

@@ -70,7 +70,7 @@ func (w *worker) loadText(b *block, c *files.Chunk, seq uint64) error {
 	dec, d := in.decoder, w.delta(b)
 	dec.Origins.Source, dec.Origins.Seq = b.Name, seq
 	copier := verbatimCopier{sink: b.verbatimSink, match: c.Text.Verbatim()}
-	for data, base := *c.Data, c.Base; len(data) > 0 && !w.hasEnough(); {
+	for data, base := c.Records(), c.Base; len(data) > 0 && !w.hasEnough(); {
 		n, err := copier.next(w, b, data)
 		if err != nil {
 			return err

@@ -124,6 +124,9 @@ type Node struct {
 	Stored    string   // for a call of a SQL function: the plan.Field.Stored of its result
 	Zoned     *bool    // for a timestamp from SQL: whether it has a time zone
 
+	// ReliesOnGuess is true for a SQL function that converts a member to its inferred type. See ops.ErrGuess.
+	ReliesOnGuess bool
+
 	Kernel *registry.Call // for a function of package registry that has no body
 	Field  *plan.Field    // for the root of a TypedTree: the column that holds the value
 	// Path holds the keys of a member access such as order.items[0].name, which is represented as a call to get.

@@ -69,7 +69,11 @@ func (p *builder) sqlCall(name string, args []*Node) (*Node, error) {
 		args[0].Zoned = &args[1].Bool
 		return args[0], nil
 	case (name == sqlAs || name == sqlCheckedAs) && len(args) == 2:
-		return p.convertJSON(args[0], ParseShape(args[1].Text), name == sqlAs)
+		n, err := p.convertJSON(args[0], ParseShape(args[1].Text), name == sqlAs)
+		if err == nil && name == sqlCheckedAs {
+			n.ReliesOnGuess = true
+		}
+		return n, err
 	case name == sqlMod && len(args) == 2:
 		if l, r := unify(args[0], args[1]); l.Kind == Decimal && r.Kind == Decimal {
 			return &Node{Op: OpMod, Kind: Decimal, Scale: l.Scale, Args: []*Node{l, r}}, nil

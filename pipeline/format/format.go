@@ -59,6 +59,12 @@ type Source struct {
 	// sampled, normalised with plan.NormalizeName, so that readers can report any other column as ignored. It is nil
 	// for a source with a contract, because a contract omits columns on purpose.
 	Sampled map[string]bool
+	// Guesses holds what the compiler assumed about the files.
+	Guesses plan.Guesses
+	// OnNewColumn is called by Bind for each name for which IsNewColumn is true. It may be nil.
+	OnNewColumn func(name string)
+	// IsManagedTable is true if the files are those of a managed table. The older ones may lack columns.
+	IsManagedTable bool
 	// AcceptsDeferred is true if the consumer accepts deferred columns, which refer to the file's values instead of
 	// copying them (see vector.Deferred).
 	AcceptsDeferred bool
@@ -111,7 +117,12 @@ func ParseFooter[T any](f *Footer, parse func() (T, error)) (T, error) {
 // SourceOf returns the Source for source block b of plan p.
 func SourceOf(p *plan.Plan, b *plan.Block) *Source {
 	fields := p.Schemas[b.Out].Fields
-	s := &Source{ReadOptions: b.FileOptions(), Columns: slices.Grow([]Column(nil), len(fields))}
+	s := &Source{ReadOptions: b.FileOptions(), Columns: slices.Grow([]Column(nil), len(fields)), Guesses: b.Assumptions()}
+	s.IsManagedTable = b.ManagedTable() != ""
+	assumedNotNull := map[string]bool{}
+	for _, name := range s.Guesses.NotNull {
+		assumedNotNull[name] = true
+	}
 	for _, f := range fields {
 		c := Column{Name: f.Name, Text: f.Type == "string", Null: f.Nullable, Optional: f.Nullable && !s.ReadOptions.RequiresColumns || f.Optional, Field: f}
 		c.Declared = s.ReadOptions.Types[f.Name] != ""
@@ -119,7 +130,7 @@ func SourceOf(p *plan.Plan, b *plan.Block) *Source {
 		case b.Contract == "":
 		case slices.ContainsFunc(f.Rules, func(r plan.Rule) bool { return r.Name == "required" }):
 			c.MissingRule, c.Optional = "required", false
-		case f.Default == nil && !f.Nullable && !c.Text:
+		case f.Default == nil && !f.Nullable && (!c.Text || assumedNotNull[f.Name]):
 			c.MissingRule = "missing"
 		}
 		s.Columns = append(s.Columns, c)
@@ -183,6 +194,11 @@ type Text struct {
 	Next func(data []byte, minEnd int, atEOF bool) int
 	// Lines is true if every newline ends a record, so reading can start at any offset.
 	Lines bool
+	// Padding holds the bytes of which the lines at the end of the text consist if they are not records. It may be "".
+	Padding string
+	// FindTotals inspects the last records of data, which must end at a record boundary. It returns the doubt about a row
+	// of totals, or the zero Note. decided is false if data has no record that shows either. FindTotals may be nil.
+	FindTotals func(data []byte) (doubt Note, decided bool)
 }
 
 // Framed is the result of a format's Open function: the properties that it detected in a file.
@@ -196,6 +212,9 @@ type Format[F Framed] struct {
 	// Open inspects the start of a file. It returns ErrShort if it needs more data.
 	Open func(src *Source, head Head) (F, error)
 }
+
+// MaxRecord is the largest size of a record in a text, in bytes.
+const MaxRecord = 16 << 20
 
 // ErrEmpty is returned for a file that has no content, not even a header.
 var ErrEmpty = errors.New("the file is empty")

@@ -71,14 +71,21 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 			}
 			return nil, nil, e.WithHint("if the column may be absent, mark the contract's field as optional or make it a pointer")
 		}
-		note := fmt.Sprintf("column %q not found, so it is null in every row", c.Name)
+		if s.IsManagedTable && s.Sampled != nil {
+			continue
+		}
+		note := fmt.Sprintf("column %q not found in this file, so its rows have no value for it", c.Name)
 		if suggestion != "" {
 			note += fmt.Sprintf("; did you mean %q?", suggestion)
 		}
 		notes = append(notes, note)
 	}
 	for i, n := range names {
-		if note := s.UnsampledNote(n); note != "" {
+		if unbound[i] && s.IsNewColumn(n) {
+			if s.OnNewColumn != nil {
+				s.OnNewColumn(n)
+			}
+		} else if note := s.UnsampledNote(n); note != "" {
 			notes = append(notes, note)
 		} else if s.Sampled != nil && unbound[i] && slices.ContainsFunc(index, func(matches int) bool {
 			return matches >= 0 && plan.NormalizeName(names[matches]) == plan.NormalizeName(n)
@@ -86,7 +93,7 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 			notes = append(notes, s.IgnoredColumnNote(n)) // the file also has another spelling of this name
 		}
 	}
-	return index, notes, nil
+	return index, slices.DeleteFunc(notes, func(note string) bool { return note == "" }), nil
 }
 
 // matchesExactly reports whether a file has the source's columns, in the same order.
@@ -104,9 +111,9 @@ func (s *Source) UnsampledNote(name string) string {
 }
 
 // IgnoredColumnNote returns the note for a file column that matches no column of the source. It returns "" if the source has a
-// contract.
+// contract, or if such a column is an error.
 func (s *Source) IgnoredColumnNote(name string) string {
-	if s.Sampled == nil || name == "" {
+	if s.Sampled == nil || name == "" || s.Guesses.NoOtherColumns {
 		return ""
 	}
 	return fmt.Sprintf("column %.100q is ignored because it was not found when the pipeline was compiled; to read it, declare it as optional in a contract", name)

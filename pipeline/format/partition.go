@@ -20,13 +20,14 @@ func (s *Source) ForFile(path string) *Source {
 		return &out
 	}
 	out.Columns = slices.Clone(s.Columns)
+	only := s.ReadOptions.PartitionColumns
 	for _, p := range partitions {
 		i := slices.IndexFunc(out.Columns, func(c Column) bool { return plan.FoldName(c.Name) == plan.FoldName(p.Name) })
 		if i < 0 {
 			continue
 		}
 		switch c := &out.Columns[i]; {
-		case !s.ReadOptions.Partitions:
+		case !s.ReadOptions.Partitions, len(only) > 0 && !slices.Contains(only, c.Name):
 			c.IgnoredPartition = true
 		case s.isMissing(c, p):
 			c.PartitionValue, c.NullPartition, c.Optional = nil, true, true
@@ -51,7 +52,7 @@ func (c *Column) IsPartition() bool { return c.PartitionValue != nil || c.NullPa
 
 // ShadowedNote returns the note for a file column that a partition value overrides.
 func (c *Column) ShadowedNote() string {
-	return fmt.Sprintf("column %q is in both the file and the directory name, so the directory's value overrides the values in the file; remove hive_partitioning=true to read the file's values", c.Name)
+	return fmt.Sprintf("column %q is in both the file and the directory name, so the directory's value overrides the values in the file; set hive_partitioning=false to read the file's values", c.Name)
 }
 
 // ParsePartitionValue parses Column.PartitionValue like a CSV field of the column's type. It returns the same Go

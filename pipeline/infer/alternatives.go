@@ -53,6 +53,7 @@ const (
 	ShortClock                               // default: text such as 9:05, which may be hours or minutes; no alternative type
 	SimpleHeader                             // default: the detected header; alternative: the header with plan.TableOptions.SimpleHeader
 	SpanText                                 // default: text such as 9h0m0s or P0M9DT0S; alternative: durations or intervals
+	MissingWord                              // default: a word such as NaN is null; alternative: the column keeps the word
 
 	// Table.Tidy offers the remaining kinds. The tidy reading is their default.
 	Untidy  // literal: text; tidy: the type of the values apart from blanks and repeated headers
@@ -262,7 +263,8 @@ func (t *Table) looksLikeMoney(f *plan.Field) bool {
 		return false
 	}
 	a, _ := s.asIdentifier()
-	return !a.Likely
+	_, hasWords := t.withWords(*f)
+	return !a.Likely && !hasWords
 }
 
 // PreferIdentifiers changes the columns whose values look like identifiers to text, and adds a warning for each.
@@ -335,6 +337,9 @@ func (t *Table) Alternatives() (all []Alternative) {
 	}
 	for _, f := range t.Fields {
 		if a, ok := t.alternativeOf(f); ok && t.ReadOptions.Types[f.Name] == "" {
+			all = append(all, a)
+		}
+		if a, ok := t.withWords(f); ok && t.ReadOptions.Types[f.Name] == "" {
 			all = append(all, a)
 		}
 	}

@@ -22,20 +22,39 @@ func (t *Table) applyTypes(types map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(types)) {
 		f := t.findField(name)
 		if f == nil {
-			var names []string
-			for _, f := range t.Fields {
-				names = append(names, f.Name)
+			if err := t.addUnsampledColumn(name); err != nil {
+				return err
 			}
-			hint := "the columns are " + format.Quote(names)
-			if suggestion := spell.Nearest(name, names); suggestion != "" {
-				hint = fmt.Sprintf("did you mean %q?", suggestion)
-			}
-			return errs.E(errs.Invalid, "apply types=", "column %q not found in the file", name).WithHint("%s", hint)
+			f = t.findField(name)
 		}
 		if types[name] == Typed && (f.Type != "json" || f.Stored == "") {
 			return errs.E(errs.Invalid, "apply types=", "column %q is not a struct, map or list in a file with a schema", name).WithHint("convert values inside JSON with int(…) or float(…)")
 		}
 		t.Retype(fieldOfType(*f, types[name]), types[name])
+	}
+	return nil
+}
+
+// addUnsampledColumn adds a column that only types= names. It returns an error if no row can have that column.
+func (t *Table) addUnsampledColumn(name string) error {
+	var names []string
+	for _, f := range t.Fields {
+		names = append(names, f.Name)
+	}
+	hint := "the columns are " + format.Quote(names)
+	suggestion := spell.Nearest(name, names)
+	if suggestion != "" {
+		hint = fmt.Sprintf("did you mean %q?", suggestion)
+	}
+	if t.SampledAll || len(t.declared) > 0 || t.header != nil && !slices.Contains(t.header, name) {
+		return errs.E(errs.Invalid, "apply types=", "column %q not found in the file", name).WithHint("%s", hint)
+	}
+	if suggestion != "" {
+		t.warn("types= adds column %q, which no sampled row has; %s", name, hint)
+	}
+	t.Fields = append(t.Fields, plan.Field{Name: name, Type: "string", Nullable: true})
+	for i := range t.Rows {
+		t.Rows[i] = append(t.Rows[i], nil)
 	}
 	return nil
 }

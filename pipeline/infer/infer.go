@@ -25,6 +25,7 @@ import (
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/plaintext"
+	"github.com/runink/runink/pipeline/format/xlsx"
 	"github.com/runink/runink/pipeline/format/xmlrows"
 	"github.com/runink/runink/sdk"
 )
@@ -49,9 +50,6 @@ type Table struct {
 	// Sampled is the number of sampled rows. Table.SampledAll is true if the sample covers all rows.
 	Sampled    int
 	SampledAll bool
-	// IgnoredPartitions lists the partition columns in directory names that are ignored because hive_partitioning=true is
-	// not set.
-	IgnoredPartitions []string
 	// Categories is described at format.Table.
 	Categories map[string][]string
 
@@ -72,7 +70,7 @@ type Table struct {
 	fileShapes     map[string]plan.Shape // see format.Table.Shapes
 	omittedShapes  map[string]plan.Shape
 	listsWithNulls []string
-	hasNullRows    bool // a CSV record has only separators
+	hasNullRows    bool // a CSV record above the last one has only separators
 	notations      map[string]*notation
 	hasEmpty       map[string]bool // columns with an empty or blank string
 	partitions     map[string]bool // partition columns from directory names
@@ -82,6 +80,11 @@ type Table struct {
 	tidyTypes  map[string]plan.Field // the types that columns have without their untidy values; see Tidy
 	onlyBlanks map[string]bool       // columns without any other value
 	rowText    map[string]bool       // see plaintext.Findings.RowText
+
+	textNumbers textNumbers
+	header      []string        // the names of all fields of a CSV file, if the source has no other file
+	hasBareNaN  bool            // a JSON file has NaN without quotes
+	hasWords    map[string]bool // text columns with a value that no number format explains
 }
 
 // ForContract returns the options that a source with a contract needs for the file. With a contract, null= applies
@@ -89,6 +92,7 @@ type Table struct {
 // value in some text column, such as the country code NA. The markers that were left out are returned in omitted.
 func (t *Table) ForContract() (opts plan.ReadOptions, omitted []string) {
 	opts = t.ReadOptions
+	opts.PartitionColumns, opts.SkipsPadding = nil, false
 	opts.Null, opts.InferredNullMarkers, opts.Types, opts.XML = slices.Clone(opts.Null), nil, nil, nil
 	opts.Bytes = slices.DeleteFunc(slices.Clone(opts.Bytes), func(name string) bool {
 		f := t.findField(name)
@@ -162,13 +166,19 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 	if err != nil {
 		return nil, err
 	}
-	sampled, err := readSample(plain, size)
+	t, err := sampleText(plain, size, func(sampled format.Head) (*Table, error) { return fromSample(sampled, def, plain, opts, rows) })
 	if closeErr := plain.Close(); err == nil {
 		err = closeErr
 	}
 	if err != nil {
 		return nil, err
 	}
+	return t, nil
+}
+
+// fromSample infers a table from the start of a text. def is nil if the format is unknown. It returns format.ErrShort if
+// the sample ends before the first record does.
+func fromSample(sampled format.Head, def *format.Def, plain *plaintext.Text, opts plan.ReadOptions, rows int) (_ *Table, err error) {
 	if def == nil {
 		def = &csv.Def
 		if start := strings.TrimLeft(string(sampled.Data[:min(len(sampled.Data), 1024)]), " \t\r\n"); strings.HasPrefix(start, "{") || strings.HasPrefix(start, "[") {
@@ -196,6 +206,9 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 		}
 	}
 	cols := &columns{}
+	if opts.SourceFormat == xlsx.Def.Name || opts.SourceFormat == xmlrows.Def.Name {
+		cols.textStyles = candidateStyles(&opts)
+	}
 	switch {
 	case t.base == csv.Def.Name:
 		cols.styles = candidateStyles(&opts)
@@ -204,6 +217,9 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 		err = t.sampleJSON(sampled, jsonl.Format(), cols, rows)
 	default:
 		err = t.sampleJSON(sampled, jsonl.From(def.Lines), cols, rows)
+	}
+	if !sampled.Complete && t.Sampled+t.rejected == 0 && (err == nil || errors.Is(err, format.ErrEmpty)) {
+		return nil, format.ErrShort
 	}
 	if err == nil && t.rejected > 0 && t.Sampled == 0 {
 		err = errs.E(errs.Invalid, "read the rows", "all %d rows are invalid; first error: %w", t.rejected, t.firstRejectErr).
@@ -234,6 +250,7 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 		cols.list[column].repeatsLabel, t.Sampled = true, max(t.Sampled, 1)
 	}
 	t.assignTypes(cols)
+	t.findTextNumbers(cols)
 	for _, name := range plain.Durations {
 		if f, s := t.findField(name), t.notations[name]; s != nil && s.clocks == s.values {
 			duration := plan.Field{Name: name, Type: "duration", Nullable: f.Nullable, Stored: plan.Elapsed}
@@ -254,7 +271,8 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 		}
 	}
 	if len(t.Fields) == 0 && t.Sampled == 0 && opts.SourceFormat == "xlsx" {
-		return nil, errs.E(errs.Invalid, "find columns", "%w: the sheet has no row below its header", format.ErrEmpty).WithHint("select another sheet, or write a contract")
+		return nil, errs.E(errs.Invalid, "find columns", "%w: the sheet has no row below its header%s", format.ErrEmpty, plain.NameOtherSheets()).
+			WithHint("select another sheet with sheet=, or write a contract")
 	}
 	if len(t.Fields) == 0 && t.Sampled == 0 && t.SampledAll { // an empty JSON lines file
 		return nil, errs.E(errs.Invalid, "find columns", "%w", format.ErrEmpty).WithHint("check that a CSV file starts with a header line, or that a JSON file contains objects")
@@ -348,19 +366,6 @@ func withSchema(inspected *format.Table, formatName string, opts plan.ReadOption
 	return t
 }
 
-func readSample(r io.Reader, size int) (format.Head, error) {
-	// Unlike Grow, make does not touch new pages, of which a small file needs few.
-	text := bytes.NewBuffer(make([]byte, 0, size+1+bytes.MinRead))
-	if _, err := text.ReadFrom(io.LimitReader(r, int64(size)+1)); err != nil {
-		return format.Head{}, err
-	}
-	data := text.Bytes()
-	if len(data) <= size {
-		return format.Head{Data: data, Complete: true}, nil
-	}
-	return format.Head{Data: data[:size]}, nil
-}
-
 // reject counts a row that would become a dead letter in a run.
 func (t *Table) reject(err error) {
 	t.rejected++
@@ -413,8 +418,8 @@ func (t *Table) sampleJSON(head format.Head, jsonFormat format.Format[*jsonl.Tab
 		}
 		if _, err := s.EndLine(); err != nil {
 			if errors.Is(err, jsonl.ErrNaN) { // Python writes NaN for a missing number
-				t.ReadOptions.InferredNullMarkers = append(slices.Clone(t.ReadOptions.InferredNullMarkers), "NaN")
-				*cols, t.Sampled, t.rejected, t.firstRejectErr = columns{}, 0, 0, nil
+				t.ReadOptions.InferredNullMarkers, t.hasBareNaN = append(slices.Clone(t.ReadOptions.InferredNullMarkers), "NaN"), true
+				*cols, t.Sampled, t.rejected, t.firstRejectErr = columns{textStyles: cols.textStyles}, 0, 0, nil
 				return t.sampleJSON(head, jsonFormat, cols, rows)
 			}
 			t.reject(err)
@@ -423,6 +428,9 @@ func (t *Table) sampleJSON(head format.Head, jsonFormat format.Format[*jsonl.Tab
 		for _, col := range keys {
 			cols.list[col].addJSON(raw[col], isXML)
 			cols.list[col].notation.addJSON(raw[col], isXML)
+			if null := t.ReadOptions.Null; len(null) > 0 && raw[col][0] == '"' && slices.Contains(null, textOf(raw[col])) {
+				cols.list[col].hasListedNull = true
+			}
 		}
 		t.Sampled++
 		if len(firstRows) < rows {
@@ -447,111 +455,3 @@ func (t *Table) sampleJSON(head format.Head, jsonFormat format.Format[*jsonl.Tab
 	}
 	return nil
 }
-
-func (t *Table) sampleCSV(head format.Head, cols *columns, rows int) error {
-	detected, err := csv.DetectColumns(head, t.ReadOptions)
-	if err != nil {
-		return err
-	}
-	names, unnamed, noHeader := detected.Names, detected.Unnamed, detected.NoHeader
-	if detected.HeaderWarning != "" {
-		t.warnOnce(format.GuessedHeader, "", "%s", detected.HeaderWarning)
-	}
-	simple := t.ReadOptions
-	simple.SimpleHeader = true
-	if simpleColumns, err := csv.DetectColumns(head, simple); err == nil {
-		t.revisedHeader = !slices.Equal(names, simpleColumns.Names)
-	}
-	t.ReadOptions.NoHeader = t.ReadOptions.NoHeader || noHeader
-	if noHeader {
-		t.note("the first line is data, not a header, so the columns are named c1, c2 and so on")
-	}
-	if sep, ok := csv.UnusualSeparator(head); ok && len(names) == 1 && t.ReadOptions.Delimiter == "" {
-		word := string(sep)
-		if sep == ' ' {
-			word = "space"
-		}
-		t.warn("column %q may be several columns; if %q separates them, set delimiter=%q on @source", names[0], sep, word)
-	} else if len(names) == 1 && t.ReadOptions.Delimiter == "" && strings.Contains(strings.ReplaceAll(names[0], "\u00a0", " "), "  ") {
-		t.warn("column %q may be several fixed-width columns; set format=fixed or widths= on @source", names[0])
-	}
-	src := &format.Source{ReadOptions: t.ReadOptions}
-	occurrences := map[string]int{}
-	for _, n := range names {
-		occurrences[n]++
-	}
-	for i, n := range names {
-		switch {
-		case n == "":
-			if slices.Contains(unnamed, i) {
-				t.warn("column %d has no name and is ignored", i+1)
-			}
-		case occurrences[n] > 1:
-			if slices.Index(names, n) == i {
-				t.warn("column %q appears %d times and is ignored; give each column a unique name", n, occurrences[n])
-			}
-		default:
-			src.Columns = append(src.Columns, format.Column{Name: n, Text: true, Null: len(names) == 1})
-			cols.indexOf(n)
-		}
-	}
-	file, err := csv.Open(src, head)
-	if err != nil {
-		return err
-	}
-	t.note(file.Text().Notes...)
-	cols.semicolons = file.Separator() == ';'
-	data := head.Data[file.Text().Start:]
-	if !head.Complete {
-		end := file.Text().Next(data, max(len(data)-(64<<10), 0), false)
-		if end < 0 { // a quote is still open at the end of the sample
-			end = file.Text().Next(data, max(len(data)-(64<<10), 0), true)
-		}
-		data = data[:end]
-	}
-	s := csv.NewScanner(file)
-	s.Reset(data, 0, &sdk.Slab{})
-	type cell struct {
-		text []byte // valid until the next row
-		ok   bool
-	}
-	row := make([]cell, len(src.Columns))
-	var lastLabel []byte
-	for s.Next() {
-		for i := range row {
-			row[i].text, row[i].ok = s.Field(i)
-		}
-		if err := s.Err(); err != nil {
-			t.reject(err)
-			continue
-		}
-		t.Sampled++
-		if len(row) > 1 {
-			lastLabel = append(lastLabel[:0], row[0].text...)
-		}
-		for i, v := range row {
-			if v.ok {
-				cols.list[i].addText(v.text)
-			} else {
-				cols.list[i].missing++
-			}
-		}
-		if len(t.Rows) < rows {
-			values := make([]*string, len(row))
-			for i, v := range row {
-				if v.ok {
-					values[i] = new(string(v.text))
-				}
-			}
-			t.Rows = append(t.Rows, values)
-		}
-	}
-	t.hasNullRows = s.SkippedNullRow() && t.ReadOptions.SourceFormat == ""
-	if head.Complete && t.Sampled > 2 && t.ReadOptions.SkipFooter == nil && slices.Contains(totalLabels, strings.ToLower(strings.Trim(string(lastLabel), " :"))) {
-		t.warn("column %q has %q in the last row, which is read as data; set skip_footer=1 on @source to skip that row, or skip_footer=0 to keep it", src.Columns[0].Name, lastLabel)
-	}
-	return nil
-}
-
-// totalLabels are the labels that start a totals row.
-var totalLabels = []string{"total", "totals", "grand total", "sum", "summe", "gesamt", "totale", "totaal"}

@@ -48,7 +48,7 @@ func TestHeaderAndSeparator(t *testing.T) {
 		{"a longer record", "id,name\n1,Ada,x\n2,Bo\n", "id:int64 name:string"},
 		{"separators at the end of rows", "id,name\n1,Ada,\n2,Bo,\n", "id:int64 name:string"},
 		{"separator after the only column", "name;\nAda;\nBo;\n", "name:string"},
-		{"a column without a name", "id,,city\n1,x,Rome\n2,y,Oslo\n", "id:int64 city:string"},
+		{"a column without a name", "id,,city\n1,x,Rome\n2,y,Oslo\n", "id:int64 c2:string city:string"},
 		{"dates as names", "city,2024-01-01,2024-02-01\nRome,1,2\nOslo,3,4\n", "city:string 2024-01-01:int64 2024-02-01:int64"},
 		{"a number as a name", "city,paid,100\nRome,true,1\nOslo,false,2\n", "city:string paid:bool 100:int64"},
 		{"names that differ in letter case", "ID,id\n1,a\n2,b\n", "ID:int64 id:string"},
@@ -180,9 +180,9 @@ func TestNoteMessages(t *testing.T) {
 		{"Swiss apostrophes", "x\n1\u2019234.50\n2.25\n", "column \"x\" is text because 1\u2019234.50 may be a number or a code; if it is a number, set thousands=\"'\" on @source"},
 		{"trailing decimal point", "x\n1.5\n5.\n", `column "x" is text because 5. may be a number or a list item label; declare the type in a contract`},
 		{"repeated header", "a,b\n1,x\na,b\n", "a run would reject 1 of the rows; first error: the record repeats the header; the file may be a concatenation of several files"},
-		{"duplicate column", "a,b,b\n1,x,y\n", `column "b" appears 2 times and is ignored; give each column a unique name`},
+		{"duplicate column", "a,b,b\n1,x,y\n", `column 3 has no name of its own, so it is named "b_2"`},
 		{"aligned header with misaligned values", "a  b\nxxxxxx\n", `column "a  b" may be several fixed-width columns; set format=fixed or widths= on @source`},
-		{"no name", ",a\n0,x\n1,y\n", "column 1 has no name and is ignored"},
+		{"no name", ",a\n0,x\n1,y\n", `column 1 has no name of its own, so it is named "c1"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got, err := infer.Read(strings.NewReader(tc.text), "csv", plan.ReadOptions{}, 0)
@@ -382,7 +382,7 @@ func TestNumbersAmongXMLWords(t *testing.T) {
 func TestNotesAreTyped(t *testing.T) {
 	for text, want := range map[string]format.Note{
 		"a;b\nx;y\n":          {},
-		"a,a,b\n1,2,3\n":      {Warning: true},
+		"a~b\n1~2\n":          {Warning: true},
 		"a\n1\n2\n3\ntotal\n": {Warning: true, Topic: format.ReadAsText, Column: "a"},
 	} {
 		got, err := infer.Read(strings.NewReader(text), "csv", plan.ReadOptions{}, 0)

@@ -11,9 +11,10 @@ import (
 // columns that a connector reports. options holds the source's explicit read options. Complete also warns about
 // columns whose type is assumed because they have no sampled value.
 func (t *Table) Complete(paths []string, known []plan.Field, options plan.ReadOptions) error {
-	if !options.Partitions {
-		t.noteIgnoredPartitions(paths)
-	} else {
+	if len(paths) > 1 { // A connector may have sampled only one of the files.
+		t.header = nil
+	}
+	if options.Partitions {
 		t.AddPartitions(paths, options)
 	}
 	t.ApplyKnownColumns(known, options)
@@ -21,12 +22,8 @@ func (t *Table) Complete(paths []string, known []plan.Field, options plan.ReadOp
 		return err
 	}
 	for _, f := range t.Fields {
-		if t.rowText[f.Name] && len(t.Fields) == 1 && !t.SampledAll && options.Types[f.Name] == "" {
-			t.warn(`the first %d rows have only text, so their column is named %q and the attributes of later rows are ignored; `+
-				`confirm that with types=["%[2]s=%s"], or write a contract`, t.Sampled, f.Name, typeName(&f))
-		}
 		if t.valueless[f.Name] && !t.SampledAll && t.Sampled > 0 {
-			t.warn("column %q has no value in the first %d rows, so it is assumed to be text; use a cast step or a contract to set another type", f.Name, t.Sampled)
+			t.warnReadAsText(f.Name, "column %q has no value in the first %d rows, so it is assumed to be text; set types= on @source to declare its type", f.Name, t.Sampled)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ func Listed(l *connector.Listing, formatName string, opts plan.ReadOptions) (*Ta
 		f := &l.Table.Fields[i]
 		k, err := filecolumns.TableKind(f)
 		if err != nil {
-			found.Notes = append(found.Notes, format.Warningf("column %q is skipped because it %v, which this version cannot read", f.Name, err))
+			found.Notes = append(found.Notes, format.Warningf("column %q is skipped because it %v, which this version cannot read", f.Name, err).About(format.Unreadable, f.Name))
 			continue
 		}
 		field := k.Field(f.Name)

@@ -147,6 +147,9 @@ func (w *styleTracker) add(s string) bool {
 	return false
 }
 
+// isPossible reports whether the values so far match any style.
+func (w *styleTracker) isPossible() bool { return w.excluded != 1<<len(w.styles)-1 }
+
 // fits reports whether the column's numbers match style i. Spaces also group the digits of phone numbers, so a style
 // with spaces matches only if some value has a fraction.
 func (w *styleTracker) fits(i int) bool {
@@ -159,7 +162,7 @@ func (w *styleTracker) fits(i int) bool {
 
 // matchesAnyStyle reports whether the column has numbers with separators that match some style.
 func (w *styleTracker) matchesAnyStyle() bool {
-	return w.firstGrouped != "" && w.excluded != 1<<len(w.styles)-1
+	return w.firstGrouped != "" && w.isPossible()
 }
 
 // detectStyle returns the index of the file's number style, or -1 for plain numbers. At least one column must show

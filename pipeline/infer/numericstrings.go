@@ -35,7 +35,7 @@ func (q *numericStrings) add(s string) {
 
 // areNumbers reports whether all strings are numbers in one common style.
 func (q *numericStrings) areNumbers() bool {
-	return !q.hasOther || q.styles.excluded != 1<<len(q.styles.styles)-1
+	return !q.hasOther || q.styles.isPossible()
 }
 
 func isPlainNumber(s string) bool {

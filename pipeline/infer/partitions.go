@@ -12,7 +12,7 @@ import (
 // AddPartitions adds the partition columns from the files' directory names (see plan.Partitions). Their types are
 // inferred as if the values were in a CSV file. A column that is also in the files keeps its position.
 func (t *Table) AddPartitions(paths []string, options plan.ReadOptions) {
-	names, rows := partitionValues(paths, options.Null)
+	names, rows := partitionValues(paths, options)
 	if len(names) == 0 {
 		return
 	}
@@ -30,7 +30,7 @@ func (t *Table) AddPartitions(paths []string, options plan.ReadOptions) {
 	}
 	inferred := &Table{}
 	inferred.assignTypes(cols)
-	t.ReadOptions.Partitions = true
+	t.ReadOptions.Partitions, t.ReadOptions.PartitionColumns = true, options.PartitionColumns
 	t.ReadOptions.Null = union(t.ReadOptions.Null, inferred.ReadOptions.Null)
 	t.ReadOptions.InferredNullMarkers = union(t.ReadOptions.InferredNullMarkers, inferred.ReadOptions.InferredNullMarkers)
 	t.partitions = map[string]bool{}
@@ -78,17 +78,21 @@ func (t *Table) AddPartitions(paths []string, options plan.ReadOptions) {
 
 // partitionValues returns the names of the partition columns in paths, and one row of values per path. A missing
 // value is nil, and a row may be shorter than names.
-func partitionValues(paths, nulls []string) (names []string, rows [][]*string) {
+func partitionValues(paths []string, options plan.ReadOptions) (names []string, rows [][]*string) {
 	for _, path := range paths {
 		row := make([]*string, len(names))
 		for _, p := range plan.Partitions(path) {
-			i := slices.IndexFunc(names, func(n string) bool { return plan.FoldName(n) == plan.FoldName(p.Name) })
+			sameName := func(n string) bool { return plan.FoldName(n) == plan.FoldName(p.Name) }
+			if only := options.PartitionColumns; len(only) > 0 && !slices.ContainsFunc(only, sameName) {
+				continue
+			}
+			i := slices.IndexFunc(names, sameName)
 			if i < 0 {
 				i = len(names)
 				names, row = append(names, p.Name), append(row, nil)
 			}
 			row[i] = &p.Value
-			if p.Null || slices.Contains(nulls, p.Value) {
+			if p.Null || slices.Contains(options.Null, p.Value) {
 				row[i] = nil
 			}
 		}
@@ -97,14 +101,18 @@ func partitionValues(paths, nulls []string) (names []string, rows [][]*string) {
 	return names, rows
 }
 
-// noteIgnoredPartitions records and warns about the columns that exist only in directory names.
-func (t *Table) noteIgnoredPartitions(paths []string) {
+// WithFoundPartitions returns options with the partition columns that a source would otherwise lose. Those are the
+// directory names in paths that the files lack as columns, and that the source's location does not spell out.
+func (t *Table) WithFoundPartitions(options plan.ReadOptions, location string, paths []string) plan.ReadOptions {
+	written := plan.Partitions(strings.TrimSuffix(location, "/") + "/")
+	isFound := map[string]bool{}
 	for _, path := range paths {
 		for _, p := range plan.Partitions(path) {
-			if !slices.Contains(t.IgnoredPartitions, p.Name) && t.findField(p.Name) == nil {
-				t.IgnoredPartitions = append(t.IgnoredPartitions, p.Name)
-				t.warn("column %q exists only in directory names and is ignored; set hive_partitioning=true on @source to read it", p.Name)
+			if name := plan.FoldName(p.Name); !isFound[name] && !slices.Contains(written, p) && t.findField(p.Name) == nil {
+				isFound[name] = true
+				options.Partitions, options.PartitionColumns = true, append(options.PartitionColumns, p.Name)
 			}
 		}
 	}
+	return options
 }

@@ -39,8 +39,8 @@ func (t *Table) describesSame(o *Table) bool {
 }
 
 // Files infers one table from all files of a source. The table has the union of the files' columns, matched by name.
-// Each column has a type that can hold the values of all files. As an exception, a numeric column stays numeric if a
-// later text file has words in it; those rows are rejected at run time.
+// Each column has a type that can hold the values of all files. A column keeps its type if a later text file is text
+// only because its values are ambiguous, such as 01/02/2024. The run fails if they do not fit that type.
 func Files(files []string, formatName string, opts plan.ReadOptions, rows int) (*Table, error) {
 	inputs, closeAll, err := inputsOf(files, &opts)
 	if err != nil {
@@ -117,7 +117,7 @@ func mergeInputs(inputs []input, formatName string, opts plan.ReadOptions, rows 
 			t.Sampled += incoming.Sampled
 		case incoming.Sampled > 0:
 			merged = incoming
-			t.addColumnsFrom(incoming, filepath.Base(name))
+			t.addColumnsFrom(incoming)
 			if opts.Decimal == "" && opts.Thousands == "" && t.separators != nil {
 				t.mergeNumberStyles(incoming, filepath.Base(name))
 			}
@@ -128,6 +128,9 @@ func mergeInputs(inputs []input, formatName string, opts plan.ReadOptions, rows 
 			emptyTables = append(emptyTables, incoming)
 		}
 	}
+	if t != nil && len(inputs) > 1 {
+		t.header = nil
+	}
 	for _, incoming := range emptyTables {
 		t.markAbsentNullable(incoming)
 	}
@@ -136,7 +139,7 @@ func mergeInputs(inputs []input, formatName string, opts plan.ReadOptions, rows 
 
 // canMergeByName reports whether the columns of o can be merged into t by name. That is not possible for CSV files
 // without a header. It is also not possible if a CSV file shares no column name with t. Such a file does not belong
-// to this source, and is rejected at run time.
+// to this source, and fails the run.
 func (t *Table) canMergeByName(o *Table) bool {
 	if t.base != csv.Def.Name {
 		return true
@@ -145,22 +148,21 @@ func (t *Table) canMergeByName(o *Table) bool {
 }
 
 // addColumnsFrom adds the columns that are in o but not in t. They have no type until mergeTypes assigns one.
-func (t *Table) addColumnsFrom(o *Table, name string) {
-	byName := t.canMergeByName(o)
+func (t *Table) addColumnsFrom(o *Table) {
+	if !t.canMergeByName(o) {
+		return
+	}
 	for _, g := range o.Fields {
-		switch {
-		case t.findField(g.Name) != nil:
-		case byName:
-			t.Fields = append(t.Fields, plan.Field{Name: g.Name, Type: "string", Nullable: true})
-			t.valueless[g.Name] = true
-			if t.markers != nil {
-				t.markers[g.Name] = map[string]bool{}
-			}
-			for i := range t.Rows {
-				t.Rows[i] = append(t.Rows[i], nil)
-			}
-		case t.ReadOptions.NoHeader && o.ReadOptions.NoHeader:
-			t.warnOnce(format.OnlyInLaterFiles, g.Name, "column %q of %s is ignored because the files have no header and the first file has fewer fields", g.Name, name)
+		if t.findField(g.Name) != nil {
+			continue
+		}
+		t.Fields = append(t.Fields, plan.Field{Name: g.Name, Type: "string", Nullable: true})
+		t.valueless[g.Name] = true
+		if t.markers != nil {
+			t.markers[g.Name] = map[string]bool{}
+		}
+		for i := range t.Rows {
+			t.Rows[i] = append(t.Rows[i], nil)
 		}
 	}
 }
@@ -235,6 +237,7 @@ func (t *Table) mergeTypes(o *Table, name string) {
 	t.ReadOptions.InferredNullMarkers = union(t.ReadOptions.InferredNullMarkers, o.ReadOptions.InferredNullMarkers)
 	t.ReadOptions.Bytes, t.ReadOptions.Nested = union(t.ReadOptions.Bytes, o.ReadOptions.Bytes), t.ReadOptions.Nested || o.ReadOptions.Nested
 	t.ReadOptions.Unpack, t.listsWithNulls = t.ReadOptions.Unpack || o.ReadOptions.Unpack, union(t.listsWithNulls, o.listsWithNulls)
+	t.hasBareNaN = t.hasBareNaN || o.hasBareNaN
 	t.shapes = xmlrows.MergeShapes(t.shapes, o.shapes)
 	t.markAbsentNullable(o)
 	t.mergeCategories(o)
@@ -276,9 +279,11 @@ func (t *Table) mergeTypes(o *Table, name string) {
 			f.Stored = f.MergeStored(g)
 		case t.hasSchema && f.Type == "time" && g.Type == "time": // one file has dates and the other has timestamps
 			f.Layout, f.Stored = "", cmp.Or(f.Stored, g.Stored)
-		case !t.hasSchema && (f.Type == "string" || g.Type == "string" && !o.codes[g.Name]): // keep the current type; values that do not fit it are rejected at run time
+		case !t.hasSchema && t.base != csv.Def.Name && (!isTextInJSON(f) || !isTextInJSON(g)) && !mayBeUntidy(t, f) && !mayBeUntidy(o, g):
+			f.Type, f.Layout, f.Stored = "json", "", ""
+		case !t.hasSchema && (f.Type == "string" || g.Type == "string" && !o.codes[g.Name] && !(o.hasWords[g.Name] && f.Type != "time")): // keep the current type
 		default:
-			if t.hasSchema || g.Type != "string" {
+			if t.hasSchema || !o.codes[g.Name] {
 				t.warnOnce(format.ReadAsText, f.Name, "column %q is text because it is %s in one file and %s in %s", f.Name, describeType(f), describeType(g), name)
 			}
 			f.Type, f.Layout, f.Stored = "string", "", ""
@@ -298,6 +303,12 @@ func (t *Table) mergeCategories(o *Table) {
 		t.Categories[name] = values
 	}
 }
+
+// mayBeUntidy reports whether a column is text although it has no words, so that it may fit the type in another file.
+func mayBeUntidy(t *Table, f *plan.Field) bool { return f.Type == "string" && !t.hasWords[f.Name] }
+
+// isTextInJSON reports whether a text column can read the JSON values of f.
+func isTextInJSON(f *plan.Field) bool { return f.Type != "bool" && !isNested(f) }
 
 func describeType(f *plan.Field) string {
 	if f.Type == "duration" && f.Storage().IsClock() {

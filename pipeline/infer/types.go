@@ -21,6 +21,8 @@ type columns struct {
 	list   []*column
 	index  map[string]int
 	styles []numberStyle // candidate number styles for values in text form
+	// textStyles is like styles, for the strings of a workbook or an XML document.
+	textStyles []numberStyle
 	// semicolons is true if the field separator is a semicolon, which is common in countries that use a point as the
 	// thousands separator.
 	semicolons bool
@@ -42,7 +44,10 @@ func (c *columns) indexOf(name string) int {
 		}
 		i = len(c.list)
 		c.index[name] = i
-		c.list = append(c.list, &column{name: name, candidates: allTypes(), markers: map[string]bool{}, styles: styleTracker{styles: c.styles}, numericStrings: newNumericStrings()})
+		c.list = append(c.list, &column{
+			name: name, candidates: allTypes(), markers: map[string]bool{}, numericStrings: newNumericStrings(),
+			styles: styleTracker{styles: c.styles}, textStyles: styleTracker{styles: c.textStyles},
+		})
 	}
 	return i
 }
@@ -62,7 +67,9 @@ type column struct {
 	markers        map[string]bool // the common null markers that occur in the column
 	untidy         [][]byte        // the JSON strings that are blank or, in XML, unusual numbers; see resolveUntidy
 	repeatsLabel   bool            // the reader skipped a repetition of the header
+	hasListedNull  bool            // some JSON string is listed in null=
 	styles         styleTracker
+	textStyles     styleTracker // see columns.textStyles
 	textCause      textCause
 	numericStrings numericStrings
 	seen           map[string]valueClass
@@ -138,6 +145,14 @@ func (c *column) isPlainNumeric() bool {
 // hasLongIntegers reports whether the values are integers, of which a float cannot represent all.
 func (c *column) hasLongIntegers() bool {
 	return c.isPlainNumeric() && !slices.ContainsFunc(c.candidates, func(t *candidateType) bool { return t.name == "float64" })
+}
+
+// hasWords reports whether the column is known to have a value that is neither a number nor a boolean in any notation.
+func (c *column) hasWords() bool {
+	return slices.ContainsFunc(append(slices.Clip(c.textCause.others), c.firstString), func(s string) bool {
+		_, boolErr := text.Bool([]byte(s))
+		return boolErr != nil && !isPlainNumber(s) && strings.ContainsFunc(s, unicode.IsLetter)
+	})
 }
 
 // onlyNumbers reports whether all remaining candidate types are numeric, so that an integer fits all of them.
@@ -287,10 +302,17 @@ func (c *column) addJSON(raw []byte, numbersWereText bool) {
 		c.values++
 	case c.seen[string(raw)] == isMarker:
 		c.markerCount++
-	case isBlank(raw), numbersWereText && respelled(raw) != nil:
+	case isBlank(raw):
 		c.untidy = append(c.untidy, bytes.Clone(raw))
+	case numbersWereText && respelled(raw) != nil:
+		c.untidy = append(c.untidy, bytes.Clone(raw))
+		c.addTextNumber(raw)
 	default:
-		c.remember(raw, c.classifyJSON(raw))
+		class := c.classifyJSON(raw)
+		c.remember(raw, class)
+		if class == isValue && (raw[0] == '"' || numbersWereText) {
+			c.addTextNumber(raw)
+		}
 	}
 }
 
@@ -372,11 +394,12 @@ func (t *Table) assignTypes(cols *columns) {
 		t.Fields = append(t.Fields, f)
 	}
 	t.valueless, t.codes = map[string]bool{}, map[string]bool{}
-	t.hasEmpty, t.notations = map[string]bool{}, map[string]*notation{}
+	t.hasEmpty, t.hasWords, t.notations = map[string]bool{}, map[string]bool{}, map[string]*notation{}
 	for i, c := range cols.list {
 		f := &t.Fields[i]
 		t.valueless[c.name], t.codes[c.name] = c.values == 0, c.textCause.hasCode
 		t.hasEmpty[c.name], t.notations[c.name] = c.empty > 0, &c.notation
+		t.hasWords[c.name] = f.Type == "string" && c.hasWords()
 		t.longIntegers[c.name] = t.longIntegers[c.name] || c.hasLongIntegers()
 		marked := false
 		for _, m := range slices.Sorted(maps.Keys(c.markers)) {
@@ -392,7 +415,7 @@ func (t *Table) assignTypes(cols *columns) {
 				*null = append(*null, m)
 			}
 		}
-		f.Nullable = c.missing > 0 || marked || c.values+c.markerCount == 0 || c.empty > 0 && f.Type != "string"
+		f.Nullable = c.missing > 0 || c.hasListedNull || marked || c.values+c.markerCount == 0 || c.empty > 0 && f.Type != "string"
 	}
 	slices.Sort(t.ReadOptions.Null)
 	slices.Sort(t.ReadOptions.InferredNullMarkers)

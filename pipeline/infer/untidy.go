@@ -74,13 +74,18 @@ func (t *Table) Tidy(accept func(Alternative) bool) {
 func (t *Table) tidyColumn(literal, tidy plan.Field, accept func(Alternative) bool) {
 	name := literal.Name
 	missing := union(t.notations[name].blanks, slices.Collect(maps.Keys(t.markers[name])))
-	if len(missing) == 0 && tidy.Type == literal.Type {
+	hasTextNumbers := slices.Contains(t.textNumbers.columns, name)
+	decimal, thousands, hasOneStyle := t.textNumbers.options()
+	if hasTextNumbers && !hasOneStyle || !hasTextNumbers && len(missing) == 0 && tidy.Type == literal.Type {
 		return
 	}
 	tidy.Name, tidy.Nullable = name, literal.Nullable || len(missing) > 0
 	if accept(Alternative{Kind: Untidy, Field: tidy}) {
 		t.ReadOptions.InferredNullMarkers = union(t.ReadOptions.InferredNullMarkers, missing)
 		t.Retype(tidy, "")
+		if hasTextNumbers {
+			t.ReadOptions.Decimal, t.ReadOptions.Thousands = decimal, thousands
+		}
 	}
 }
 
@@ -133,6 +138,7 @@ func (t *Table) mergeUntidy(o *Table) {
 			t.mergeTidyTypes(&t.Fields[i], o, g)
 		}
 	}
+	t.textNumbers.merge(&o.textNumbers)
 	for name, isText := range o.rowText {
 		if wasText, known := t.rowText[name]; !known || wasText {
 			t.rowText[name] = isText

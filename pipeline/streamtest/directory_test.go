@@ -272,7 +272,7 @@ func TestRejectedRowsAreLoggedDuringTheRun(t *testing.T) {
 	f := followDir(t)
 	f.end()
 	f.p = f.plan(withFastCheckpoints(strings.Replace(copyPipelineDSL, "fail", "skip", 1)))
-	f.put("in/b.csv", "n\ntwo\n3\n")
+	f.put("in/b.csv", "n\n\"2\n3\n")
 	f.run()
 	f.awaitWarning("block=in kind=decode rows=1")
 	f.wantNumbers("1", "3")

@@ -15,26 +15,52 @@ func TestFirstNullAfterSample(t *testing.T) {
 		return fmt.Sprintf(`@step("aggregate", key=[], n=%q, name=counts) @window(tumbling=10s, time=at)`, call)
 	}
 	for name, c := range map[string]struct {
-		section, steps string
-		want           int
+		steps string
+		want  int
 	}{
 		"count_distinct": {steps: total("count_distinct(key)"), want: 1},
 		"count":          {steps: total("count(key)"), want: 2},
 		"renamed":        {steps: `@step("rename", user="key")` + "\n\n" + total("count_distinct(user)"), want: 1},
 		"SQL nulls":      {steps: `@step("filter", where="key != 'b'")` + "\n\n" + total("count()"), want: 2},
-		// A null would make the filter reject the row, so the column gets an empty string instead.
-		"also compared": {section: "@nulls(reject)\n", steps: `@step("filter", where="key != 'b'")` + "\n\n" + total("count(key)"), want: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newPipelineDir(t)
 			s.put("in/1.jsonl", events("a", 1, 2))
-			p := s.plan(c.section + withFastCheckpoints(`@source("file://in/", follow=true)`+"\n\n"+c.steps+"\n\n"+`@sink("file://out.jsonl")`+"\n\n"+`@dlq("file://rejected.jsonl")`))
+			p := s.plan(withFastCheckpoints(`@source("file://in/", follow=true)` + "\n\n" + c.steps + "\n\n" + `@sink("file://out.jsonl")` + "\n\n" + `@dlq("file://rejected.jsonl")`))
 			s.put("in/2.jsonl", fmt.Sprintf(`{"key":null,"at":%q}`+"\n", timestampAt(3))+events("a", 11))
 			r := s.start(p, local.Options{})
 			r.await("counts", 1)
 			r.end()
 			s.wantLines("out.jsonl", fmt.Sprintf(`{"window_start":%q,"window_end":%q,"n":%d}`, timestampAt(0), timestampAt(10), c.want))
+		})
+	}
+}
+
+func TestStreamStopsAtARowThatContradictsItsSample(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ section, late, failure, types, want string }{
+		"a fraction": {"", `{"key":"b","n":2.5}`, "does not fit the type that was inferred", "n=float64", `{"key":"b","n":2.5}`},
+		"a new key":  {"", `{"key":"b","n":2,"refund":5}`, `column "refund"`, "refund=int64", `{"key":"b","n":2,"refund":5}`},
+		"a null":     {"@nulls(reject)\n", `{"key":null,"n":2}`, "is missing a value", "n=int64", `{"key":null,"n":2}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newPipelineDir(t)
+			pipeline := func(keys string) string {
+				return c.section + withFastCheckpoints(`@source("file://in/", name=in, follow=true`+keys+")\n\n"+`@sink("file://out.jsonl", name=out)`+"\n\n"+`@dlq("file://rejected.jsonl")`)
+			}
+			const first = `{"key":"a","n":1}`
+			s.put("in/1.jsonl", first+"\n")
+			r := s.start(s.plan(pipeline("")), local.Options{})
+			r.await("out", 1)
+			s.put("in/2.jsonl", c.late+"\n")
+			r.wantFailure(c.failure)
+
+			r = s.start(s.plan(pipeline(fmt.Sprintf(", types=[%q]", c.types))), local.Options{})
+			r.await("out", 2)
+			r.end()
+			s.wantLines("out.jsonl", first, c.want)
 		})
 	}
 }

@@ -103,7 +103,7 @@ func TestRulesOnTheTableOfAJoin(t *testing.T) {
 			s, b := newPipelineDir(t), newBroker()
 			const table = "key,n\na,1\nb,2\nb,3\n"
 			s.put("names.csv", table)
-			p := b.plan(s, fmt.Sprintf(`@source("file://names.csv", max_rejected=1) @quality(%s)
+			p := b.plan(s, fmt.Sprintf(`@source("file://names.csv", types=["n=int64"], max_rejected=1) @quality(%s)
 
 @step("join", from=in, with=names, on=key, refresh=1s)
 

@@ -37,6 +37,8 @@ type Block struct {
 	Estimate func() float64
 	// Excluding lists the parts and tables of a query whose rows remove rows from its result, as in NOT IN.
 	Excluding []*Block
+	// Starred names the streams whose columns all reach the result of a query, through *.
+	Starred []string
 	// Loop is set for the end of a recursive query. It lists the blocks that run in each iteration.
 	Loop []*Block
 	// MeasuresRule is true for the query of a quality rule.
@@ -65,6 +67,11 @@ type Block struct {
 	BadOptions         bool                // source: an option is invalid and has been reported, so its files would be misread
 	NumericTextColumns []string            // source without a contract: text columns whose sampled values are all numbers
 	FallbackColumns    []string            // source without a contract: see infer.Table.FallbackColumns
+	// DescribedColumns lists the columns of a source without a contract that its connector has reported.
+	// DeclaredColumns omits the GuessedColumns from them.
+	DescribedColumns, DeclaredColumns []string
+	// UnreadableColumns lists the columns of its files that a source without a contract cannot read.
+	UnreadableColumns []string
 	// Guesses holds, by column, what the nested types of a source owe to its sampled values.
 	Guesses map[string]logical.Guess
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.

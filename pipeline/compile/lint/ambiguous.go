@@ -46,6 +46,8 @@ func (a *AmbiguousColumn) IsLikelyMisread() bool {
 		return a.isOrdered
 	case infer.AlwaysList:
 		return a.isIndexed
+	case infer.MissingWord:
+		return a.Likely
 	}
 	return false
 }

@@ -17,7 +17,7 @@ const ChunkSize = 256 << 10
 
 // MaxRecord limits the size of one record, so that a file without line breaks causes an error instead of an
 // out-of-memory kill.
-const MaxRecord = 16 << 20
+const MaxRecord = format.MaxRecord
 
 // chunker splits text into chunks. Records that start in [k*ChunkSize, (k+1)*ChunkSize) belong to chunk k,
 // regardless of how many bytes each read returns. It is not safe for concurrent use.
@@ -69,7 +69,7 @@ func (c *chunker) chunk() (*[]byte, int64, error) {
 		if err := c.fill(&buf, want); err != nil {
 			return nil, 0, err
 		}
-		atEOF := c.eof && c.consumed == len(c.buffered)
+		atEOF := c.isDrained()
 		if atEOF && len(buf) == 0 {
 			return nil, 0, io.EOF
 		}
@@ -98,6 +98,9 @@ func (c *chunker) chunk() (*[]byte, int64, error) {
 		return b, start, nil
 	}
 }
+
+// isDrained reports whether all bytes of the text have been consumed.
+func (c *chunker) isDrained() bool { return c.eof && c.consumed == len(c.buffered) }
 
 // fill reads until buf holds want bytes or the text ends.
 func (c *chunker) fill(buf *[]byte, want int) error {

@@ -31,6 +31,7 @@ type ColumnReader struct {
 	skipped     []Skipped // row groups skipped since the last chunk
 	empty       bool      // another slice reads the whole file
 	deleted     connector.Positions
+	newColumn   error // fails the run if the file has any row
 }
 
 // RandomAccess is implemented by Readers that can read at any offset, such as regular files.
@@ -64,6 +65,7 @@ func (in *Input) newColumnReader(ctx context.Context, rd Reader, split Split) (s
 	for i := range usedColumns.Columns {
 		usedColumns.Columns[i].Unused, usedColumns.Columns[i].Members = !in.Block.Use[i], in.Block.Members[i]
 	}
+	usedColumns.OnNewColumn = func(name string) { c.newColumn = cmp.Or(c.newColumn, newColumnError(name)) }
 	if c.file, err = in.columnar.Open(usedColumns, file, file.Size()); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
@@ -168,6 +170,10 @@ func (c *ColumnReader) next(context.Context) (ch Chunk, err error) {
 		}
 		if err != nil {
 			return Chunk{}, err
+		}
+		if c.newColumn != nil {
+			p.Close()
+			return Chunk{}, c.newColumn
 		}
 		c.rowsSeen += int64(p.Rows())
 		ch.Parts = append(ch.Parts, p)

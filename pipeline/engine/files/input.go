@@ -157,6 +157,8 @@ type Chunk struct {
 
 	Text *TextReader
 	Data *[]byte
+	// Padding is the number of bytes at the end of Data that are not records. A stream needs them for its checksums.
+	Padding int
 
 	Columns *ColumnReader
 	Parts   []format.ColumnPart
@@ -165,6 +167,9 @@ type Chunk struct {
 
 	owner, previous *openedSplit // set by SourceReader
 }
+
+// Records returns Data without its Padding.
+func (c *Chunk) Records() []byte { return (*c.Data)[:max(len(*c.Data)-c.Padding, 0)] }
 
 // Skipped is a row group that was not read, because the step By would have dropped its rows.
 type Skipped struct {

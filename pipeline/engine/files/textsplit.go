@@ -24,6 +24,7 @@ type TextReader struct {
 	chunks      *chunker
 	openNotes   []string // notes from opening the split; see notes
 	lateNotes   *format.LateNotes
+	footer      footer
 	span        *RecordSpan // set if the reader is restricted to a range with a RangeStart
 }
 
@@ -179,16 +180,29 @@ func (s *TextReader) end() int64 { return s.chunks.off }
 
 func (s *TextReader) next(context.Context) (Chunk, error) {
 	data, base, err := s.chunks.chunk()
-	if errors.Is(err, io.EOF) {
-		if err := s.rd.Verify(); err != nil {
-			return Chunk{}, err
-		}
-		if s.span != nil {
-			s.span.End = s.chunks.off - s.chunks.base
-		}
-		return Chunk{}, io.EOF
+	c, atEOF := Chunk{Text: s, Data: data, Base: base}, errors.Is(err, io.EOF)
+	if err == nil {
+		err = s.inspectEnd(&c)
 	}
-	return Chunk{Text: s, Data: data, Base: base}, err
+	if err != nil && !atEOF {
+		return Chunk{}, err
+	}
+	if s.chunks.isDrained() {
+		s.lateNotes.AddDoubt(s.footer.totals)
+	}
+	if err := s.in.checkDoubts(s.lateNotes.Doubts()); err != nil {
+		return Chunk{}, err
+	}
+	if !atEOF {
+		return c, nil
+	}
+	if err := s.rd.Verify(); err != nil {
+		return Chunk{}, err
+	}
+	if s.span != nil {
+		s.span.End = s.chunks.off - s.chunks.base
+	}
+	return Chunk{}, io.EOF
 }
 
 // verify does nothing, because next has read all bytes, and has verified them.

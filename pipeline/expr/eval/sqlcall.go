@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/runink/runink/pipeline/expr"
@@ -31,14 +32,15 @@ func (c *Compiler) sqlCall(n *expr.Node) Value {
 	}
 	f := sqlfn.Find(n.Name)
 	if f.Prepare == nil || n.Args[0].Kind != expr.String || slices.ContainsFunc(n.Args[1:], func(a *expr.Node) bool { return a.Op != expr.OpConst }) {
-		return guardInfinity(n, args, func(args []Value) Value { return applyFunc(f, kindOf(n), args) })
+		return guardInfinity(n, args, func(args []Value) Value { return applyFunc(f, n, args) })
 	}
 	r := &repeats{argument: args[0], known: map[string]int32{}}
-	r.results.Kind, r.function = kindOf(n), applyFunc(f, kindOf(n), append([]Value{Column(0)}, args[1:]...))
+	r.results.Kind, r.function = kindOf(n), applyFunc(f, n, append([]Value{Column(0)}, args[1:]...))
 	return r.value
 }
 
-func applyFunc(f *sqlfn.Func, kind vector.Kind, args []Value) Value {
+func applyFunc(f *sqlfn.Func, n *expr.Node, args []Value) Value {
+	kind := kindOf(n)
 	call := &sqlfn.Call{Args: make([]*vector.Vector, len(args))}
 	buffers := make([][]int32, len(args))
 	return func(s *Scope, rows []int32) *vector.Vector {
@@ -50,7 +52,11 @@ func applyFunc(f *sqlfn.Func, kind vector.Kind, args []Value) Value {
 				rows = nonNullRows(&buffers[i], call.Args[i], rows)
 			}
 		}
-		f.Apply(call, rows, s.Fail)
+		if n.ReliesOnGuess {
+			f.Apply(call, rows, func(row int32, err error) { s.Fail(row, fmt.Errorf("%w: %w", ops.ErrGuess, err)) })
+		} else {
+			f.Apply(call, rows, s.Fail)
+		}
 		return &call.Out
 	}
 }

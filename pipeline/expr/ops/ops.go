@@ -23,6 +23,8 @@ var (
 	ErrDivide   = errors.New("division by zero")
 	ErrNull     = errors.New("null")
 	ErrConvert  = types.ErrConvert
+	// ErrGuess marks a failure that is due to an inferred type, and so must not cost the row.
+	ErrGuess = errors.New("the value differs from the sampled ones")
 )
 
 func fail(e *error, err error) {

@@ -86,8 +86,8 @@ var syntaxBodies = map[string]Body{
 	"$json_or_null":   "(sql_json_text({0}) == nil ? nil : {0})",
 	"$map_values":     "values({0})",
 	"$list_avg":       "(sql_list_sum({0}) / sql_list_count({0}))",
-	"$check_members": `(((sql_list_has_all({0}, sql_json_keys({1})) ?? true) or fail("a struct has a member that the sampled rows lack; ` +
-		`list the members instead of .*, and read that one with ->>")) ? {2} : nil)`,
+	"$check_members": `(sql_check_guess(sql_list_has_all({0}, sql_json_keys({1})) ?? true, "a struct has a member that the sampled rows lack; ` +
+		`list the members instead of .*, and read that one with ->>") ? {2} : nil)`,
 }
 
 // directSyntax is like syntaxBodies, for the functions of package sqlfn that are called as they are.

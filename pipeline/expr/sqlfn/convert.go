@@ -21,6 +21,7 @@ func conversions() map[string]*Func {
 		"to_int":         {"t>i", CanFail, nil, toInt},
 		"narrow":         {"ii>i", CanFail, nil, narrow},
 		"to_exact_int":   {"t>i", CanFail, nil, toExactInt},
+		"check_guess":    {"bt>b", CanFail, nil, checkGuess},
 		"to_float":       {"t>f", CanFail, nil, toFloat},
 		"to_decimal":     {"ti>d", CanFail, nil, func(c *Call) { setRounded(c, int(c.int(1))) }},
 		"to_time":        {"t>w", CanFail, nil, func(c *Call) { c.setParsedTime(c.text(0), types.TimestampTZ) }},

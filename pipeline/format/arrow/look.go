@@ -40,7 +40,7 @@ func (f Format) Inspect(in io.ReaderAt, size int64, rows int) (t *format.Table, 
 	for i, x := range fields {
 		k, err := kindOf(x)
 		if err != nil {
-			t.Notes = append(t.Notes, format.Warningf("column %q is skipped because it %v, which this version cannot read", x.Name, err))
+			t.Notes = append(t.Notes, format.Warningf("column %q is skipped because it %v, which this version cannot read", x.Name, err).About(format.Unreadable, x.Name))
 			continue
 		}
 		if k.Note != "" {

@@ -31,6 +31,7 @@ type Column struct {
 	convertErr   error   // reported when a value cannot be converted
 	nullMarkers  [][]byte
 	inferred     bool // the type was inferred, not declared in a contract
+	assumesDates bool // the column is a date only because the other files have dates
 	canDefer     bool
 	nanIsMissing bool // NaN counts as a missing value
 	logicalTypes bool // see plan.TableOptions.LogicalTypes
@@ -48,6 +49,7 @@ func New(src *format.Source, i int) (*Column, error) {
 	c := &Column{Column: src.Columns[i], inferred: src.Sampled != nil, canDefer: src.AcceptsDeferred, logicalTypes: src.ReadOptions.LogicalTypes}
 	c.Form, c.key = FormOf(c.Field.Type), append(rawjson.AppendString(nil, c.Name), ':')
 	c.vectorType = vector.TypeOf(c.Field.Type)
+	c.assumesDates = IsDate(&c.Field) && slices.Contains(src.Guesses.Types, c.Name)
 	var err error
 	if c.PartitionValue != nil {
 		// The file's own column is not read. Every row is treated as missing, with the partition value as the
@@ -118,10 +120,16 @@ func (c *Column) Bind(op, name string, k Kind) error {
 	if c.inferred && c.convert != nil {
 		c.convert = losslessConversion(&c.Kind, c.Form, c.convert)
 	}
+	if c.assumesDates && k.Form.Family == "time" && !IsDate(new(k.Field(name))) {
+		c.convert = wholeDays(&c.Kind)
+	}
 	if c.inferred && k.Type == "float32" && c.Field.Type == "float64" { // so that 19.99 stays 19.99, as in the source's other files, and does not become 19.989999771118164
 		c.convert = shortestFloat
 	}
 	c.convertErr = conversionError{k.Type, c.Field.Type}
+	if c.assumesDates {
+		c.convertErr = conversionError{k.Type, "date"}
+	}
 	if k.Nested {
 		c.convertErr = errListElement
 	}

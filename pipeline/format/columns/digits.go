@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/internal/types/text"
 )
 
@@ -22,6 +23,12 @@ func losslessConversion(k *Kind, to Form, convert convert) convert {
 		}
 	case to.Family == "float" && slices.Contains([]string{"int", "uint", "decimal"}, from):
 		return exactFloats(k, convert)
+	case to.Family == "float" && from == "float" && to.Bits < k.Form.Bits:
+		return func(v *Values, i int32) (datum, bool) {
+			d, ok := convert(v, i)
+			x := math.Float64frombits(v.N[i])
+			return d, ok && (float64(float32(x)) == x || math.IsNaN(x))
+		}
 	}
 	return convert
 }
@@ -44,4 +51,12 @@ func exactFloats(k *Kind, toFloat convert) convert {
 // shortestFloat converts a float32 to the float64 with the same shortest decimal form.
 func shortestFloat(v *Values, i int32) (datum, bool) {
 	return datum{n: math.Float64bits(text.Widen(math.Float64frombits(v.N[i])))}, true
+}
+
+// wholeDays converts the timestamps that a date can hold.
+func wholeDays(k *Kind) convert {
+	return func(v *Values, i int32) (datum, bool) {
+		sec, nsec := k.time(v, i)
+		return datum{n: sec}, nsec == 0 && (int64(sec)%86400 == 0 || types.AreInfinite(int64(sec)))
+	}
 }

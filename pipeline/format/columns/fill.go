@@ -1,10 +1,10 @@
 package columns
 
 import (
-	"errors"
 	"math"
 	"unicode/utf8"
 
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
@@ -113,7 +113,7 @@ func (c *Column) isMissing(v *Values, i int32) bool {
 }
 
 // errInvalidUTF8 is the error for a binary value that is read as text but is not valid UTF-8.
-var errInvalidUTF8 = errors.New("the bytes are not valid UTF-8")
+const errInvalidUTF8 = format.Malformed("the bytes are not valid UTF-8")
 
 // setMissing stores null or the fallback for a missing value. It rejects the row if the value is required.
 func (w *filler) setMissing(row int) {

@@ -10,8 +10,8 @@ import (
 
 // DetectHeader detects the header among the first records of a table. It returns the header's index, and whether that
 // record contains data instead of column names. records must not be empty. afterBlank[i] is true if a blank row
-// precedes record i; afterBlank may be nil. For warning, see Columns.HeaderWarning.
-func DetectHeader(records [][]string, afterBlank []bool) (index int, isRecord bool, warning string) {
+// precedes record i; afterBlank may be nil. For doubt, see Columns.HeaderDoubt.
+func DetectHeader(records [][]string, afterBlank []bool) (index int, isRecord bool, doubt format.Note) {
 	s := &sample{afterBlank: afterBlank}
 	for _, r := range records {
 		s.width = max(s.width, len(r))
@@ -30,18 +30,18 @@ func DetectHeader(records [][]string, afterBlank []bool) (index int, isRecord bo
 	if index == len(records)-1 && !s.isRecord(index) && len(slices.DeleteFunc(slices.Clone(records[index]), func(v string) bool { return v == "" })) == 1 {
 		index = 0
 	}
-	return index, s.isRecord(index), s.headerWarning(index)
+	return index, s.isRecord(index), s.headerDoubt(index)
 }
 
-// headerWarning returns a warning if the header was chosen only because its width differs from that of the records
+// headerDoubt returns a doubt if the header was chosen only because its width differs from that of the records
 // above it, which may therefore be data. That is the case if there are no typed values below the header, and no
 // blank line or comment marker above it.
-func (s *sample) headerWarning(index int) string {
+func (s *sample) headerDoubt(index int) format.Note {
 	if index == 0 || s.labelsValues(index) || slices.Contains(s.afterBlank[:min(index+1, len(s.afterBlank))], true) || strings.HasPrefix(s.records[index-1][0], "#") {
-		return ""
+		return format.Note{}
 	}
-	return fmt.Sprintf("the row %s is used as the header, so the rows above it are skipped, starting with %s; set header_row= on @source to specify the header",
-		format.Quote(s.records[index]), format.Quote(s.records[0][:1]))
+	cause := fmt.Sprintf("the row %s looks like the header, but the rows above it may be data, starting with %s", format.Quote(s.records[index]), format.Quote(s.records[0][:1]))
+	return format.Doubt(format.GuessedHeader, "", cause, "set header_row= to the number of the header's row; if a text file has only one column, set delimiter=comma")
 }
 
 // followsPreamble reports whether record index is the header, although the earlier record firstCandidate has the

@@ -76,7 +76,8 @@ func (l *Lines) Split(limit int) bool {
 		}
 		to := trimLineEnd(data, from, l.end)
 		irregular = irregular || to-from < t.fieldCount || l.end-to > 2 || data[from] == endOfText ||
-			(data[from] == t.headerStart || data[from] == '"' || data[from] == 0xef || data[from] == t.sep) && l.mayBeHeader(first)
+			(data[from] == t.headerStart || data[from] == '"' || data[from] == 0xef || data[from] == t.sep) && l.mayBeHeader(first) ||
+			t.spare != nil && l.mayHaveSpareValue(first)
 		l.firstFields, l.Irregular = append(l.firstFields, first), append(l.Irregular, irregular)
 		l.Origins = append(l.Origins, sdk.Origin{Offset: l.s.base + int64(from), Pos: uint32(from), Len: uint32(to - from)})
 	}

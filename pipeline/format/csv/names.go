@@ -3,7 +3,6 @@ package csv
 import (
 	"bytes"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
@@ -49,11 +48,11 @@ func kindOf(s string) kind {
 // Columns describes the columns that were detected at the start of a file.
 type Columns struct {
 	Names   []string
-	Unnamed []int // indexes of the columns that have values but no name
+	Unnamed []int // indexes of the columns that have values in the first records, but no name
 	// NoHeader is true if the first line is a data record. The names are then generated.
 	NoHeader bool
-	// HeaderWarning is a warning, set if the lines above the header may be data records.
-	HeaderWarning string
+	// HeaderDoubt is set if the lines above the header may be data records.
+	HeaderDoubt format.Note
 }
 
 // DetectColumns detects the columns of a file whose schema is unknown.
@@ -93,11 +92,11 @@ func DetectColumns(head format.Head, opts plan.ReadOptions) (c Columns, err erro
 	c.Names = best.records[best.header]
 	if c.NoHeader = opts.HeaderHeight() == 0 && best.isRecord(best.header); c.NoHeader || opts.NoHeader {
 		for i := range c.Names {
-			c.Names[i] = "c" + strconv.Itoa(i+1)
+			c.Names[i] = positionalName(i)
 		}
 		return c, nil
 	}
-	c.HeaderWarning = best.headerWarning(best.header)
+	c.HeaderDoubt = best.headerDoubt(best.header)
 	for i, name := range c.Names {
 		if name == "" && slices.ContainsFunc(best.records[best.header+1:], func(r []string) bool { return i < len(r) && r[i] != "" }) {
 			c.Unnamed = append(c.Unnamed, i)

@@ -2,6 +2,7 @@ package csv
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,6 +82,17 @@ func (s *Scanner) number(b []byte) []byte {
 	}
 	s.num = append(out, tail...)
 	return s.num
+}
+
+// PlainNumber converts a number that is written with the given values of decimal= and thousands= to JSON syntax. It
+// returns false for any other text, and if both options are empty.
+func PlainNumber(written, decimal, thousands string) (string, bool) {
+	if decimal+thousands == "" || mayBeCode([]byte(written)) {
+		return "", false
+	}
+	s := Scanner{t: &Table{decimal: cmp.Or(decimal, ".")[0], thousands: []byte(thousands)}}
+	number := s.number([]byte(written))
+	return string(number), len(number) > 0 && text.IsNumber(number)
 }
 
 // cutSign removes the sign from a number. It also accepts a typographic minus (written by Scandinavian software), a

@@ -2,6 +2,7 @@ package csv
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -222,10 +223,17 @@ func (s *Scanner) Origin() sdk.Origin {
 
 // Err returns the error of the current record, or nil if the record is valid.
 func (s *Scanner) Err() error {
-	if s.err != nil {
-		return s.err
+	if s.err == nil {
+		if err := s.t.checkFieldCount(s.fields); err != nil {
+			return err
+		}
+		return s.t.checkSpareFields(s.fields)
 	}
-	return s.t.checkFieldCount(s.fields)
+	if _, inValue := errors.AsType[*sdk.RowError](s.err); inValue && s.t.Sampled != nil {
+		// The values of a record with too many or too few fields say nothing about the inferred types.
+		return cmp.Or(s.t.checkFieldCount(s.fields), s.err)
+	}
+	return s.err
 }
 
 // Pos returns the number of bytes of the chunk that have been read.

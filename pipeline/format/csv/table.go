@@ -29,6 +29,7 @@ type Table struct {
 	headerStart     byte     // first byte of the header, or 0
 	minFields       int      // minimum number of fields in a record; later fields have no name
 	allNull         bool     // every column is nullable
+	spare           []spareField
 
 	textNulls [][]byte // null markers for text columns
 	nullWords [][]byte // null markers for all other columns
@@ -122,6 +123,12 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 		t.text.Notes = append(t.text.Notes, fmt.Sprintf("separated by %q", t.sep))
 	}
 	t.blankIsNull = t.fieldCount == 1 && t.allNull
+	if t.fieldCount > 1 && t.allNull && t.ReadOptions.SkipsPadding { // Otherwise the scanner skips such lines.
+		t.text.Padding = t.padding()
+	}
+	if t.fieldCount > 1 && t.ReadOptions.SkipFooter == nil && t.ReadOptions.Range.Bottom == 0 {
+		t.text.FindTotals = t.findTotals
+	}
 	t.text.Next = func(data []byte, minEnd int, atEOF bool) int { return nextRecordEnd(t.sep, data, minEnd, atEOF) }
 	return t, nil
 }
@@ -278,8 +285,10 @@ func (t *Table) bind(names []string) error {
 			t.minFields = i + 1
 		}
 	}
-	index, notes, err := t.Bind(op, names)
+	unique := UniqueNames(names)
+	index, notes, err := t.Bind(op, t.namesToBind(names, unique))
 	t.index, t.text.Notes = index, append(t.text.Notes, notes...)
+	t.findSpareFields(unique)
 	return err
 }
 
@@ -315,6 +324,7 @@ func (t *Table) bindByPosition(head format.Head, from int, seps string) error {
 		t.index = append(t.index, fieldIndex)
 		fieldIndex++
 	}
+	t.findSpareFields(UniqueNames(make([]string, t.fieldCount)))
 	return nil
 }
 
@@ -378,7 +388,7 @@ func (t *Table) numberError(b []byte, err error, message string) error {
 		return err
 	}
 	if t.ReadOptions.Inferred && mayBeCode(b) {
-		return errors.New("the value may be a code instead of a number; declare the column's type in a contract")
+		return errors.New("the value may be a code instead of a number")
 	}
 	if t.mayBeThousands(b) {
 		return errors.New(`the point may be a thousands separator or a decimal point; set decimal=",", thousands="." or decimal="." on @source`)

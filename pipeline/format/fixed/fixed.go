@@ -55,7 +55,11 @@ func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io
 	if len(l.cuts) == 0 {
 		return nil, errs.E(errs.Invalid, op, "cannot detect the columns, because no spaces separate them").WithHint("set the widths on @source, for example widths=[10, 4, 8]")
 	}
-	c.layout, c.shiftNotes = l, &t.LateNotes
+	c.layout, c.doubts = l, &t.LateNotes
+	if l.splitName != "" && t.SourceColumns == nil {
+		cause := fmt.Sprintf("the heading %q may name one column or two, because a single space separates its words in every line", l.splitName)
+		c.doubts.AddDoubt(format.Doubt(format.GuessedHeader, "", cause, "set the widths on @source, for example widths=[10, 4, 8]"))
+	}
 	if l.titleLines > 0 {
 		t.Note("the header is on line %d", l.titleLines+1)
 	}
@@ -74,27 +78,34 @@ type converter struct {
 	// bytesOf returns the size of a character in the file's encoding. inBytes is true if the widths count bytes.
 	bytesOf    func(rune) int
 	inBytes    bool
-	lateNotes  *format.LateNotes // receives a note about the width unit; nil if the unit was specified or detected
-	shiftNotes *format.LateNotes // receives a warning about a shifted value; nil if the widths were specified
+	unitDoubts *format.LateNotes // receives a doubt about the width unit; nil if the unit was specified or detected
+	doubts     *format.LateNotes // receives the doubts about detected columns; nil if the widths were specified
+	afterBlank bool              // the previous line is blank
 }
 
 func (c *converter) next(dst []byte) ([]byte, error) {
 	for c.lines.Scan() {
 		line := strings.TrimRight(c.withSpaces(c.lines.Text()), " \r\x1a")
+		mayBeTrailer := c.afterBlank && !hasGap(line)
+		c.afterBlank = line == ""
 		if c.lineNumber++; c.lineNumber <= c.titleLines || line == "" || isRuling(line) {
 			continue
 		}
 		if c.lines.Err() != nil { // the line may be truncated
 			break
 		}
-		if c.lateNotes != nil && c.countsBytes(c.lines.Text()) {
-			c.lateNotes.Add(fmt.Sprintf("line %d matches the widths only if they count bytes, but they are read as characters; set width_unit=bytes or width_unit=characters on @source", c.lineNumber))
-			c.lateNotes = nil
+		if c.unitDoubts != nil && c.countsBytes(c.lines.Text()) {
+			cause := fmt.Sprintf("line %d matches the widths only if they count bytes, unlike other lines", c.lineNumber)
+			c.unitDoubts.AddDoubt(format.Doubt(format.OtherTopic, "", cause, "set width_unit=bytes or width_unit=characters on @source"))
+			c.unitDoubts = nil
 		}
 		if !c.split(line) {
 			c.fields = append(c.fields[:0], line)
+			if !mayBeTrailer {
+				c.doubtLine("a value crosses the boundary between two of them")
+			}
 		}
-		c.warnOfShift()
+		c.checkShift()
 		for i, f := range c.fields {
 			if i > 0 {
 				dst = append(dst, ',')
@@ -127,14 +138,23 @@ func (c *converter) measureOf(line string) measure {
 	return bestMeasure(c.firstLine, []string{line})
 }
 
-// warnOfShift warns once if a field seems to have swallowed the value of its empty neighbour.
-func (c *converter) warnOfShift() {
-	for i := 1; i < len(c.fields) && c.shiftNotes != nil; i++ {
+// checkShift looks for a field that seems to have swallowed the value of its empty neighbour.
+func (c *converter) checkShift() {
+	for i := 1; i < len(c.fields) && c.doubts != nil; i++ {
 		if left, right := c.fields[i-1], c.fields[i]; left == "" && hasGap(right) || right == "" && hasGap(left) {
-			c.shiftNotes.Warn(fmt.Sprintf("line %d may not fit the detected columns: of columns %d and %d, one is empty and the other has two values; align the line, or set widths= on @source", c.lineNumber, i, i+1))
-			c.shiftNotes = nil
+			c.doubtLine(fmt.Sprintf("of columns %d and %d, one is empty and the other has two values", i, i+1))
 		}
 	}
+}
+
+// doubtLine records the first line that contradicts the detected columns.
+func (c *converter) doubtLine(reason string) {
+	if c.doubts == nil {
+		return
+	}
+	cause := fmt.Sprintf("line %d does not fit the detected columns: %s", c.lineNumber, reason)
+	c.doubts.AddDoubt(format.Doubt(format.OtherTopic, "", cause, "align the line, or set widths= on @source; for a footer, set skip_footer="))
+	c.doubts = nil
 }
 
 // split splits a line into c.fields. It returns false if the line continues after the last column, if a value

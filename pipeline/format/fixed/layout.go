@@ -14,6 +14,7 @@ type layout struct {
 	confident bool
 	noBreak   bool // see padsWithNoBreak
 	firstLine string
+	splitName string  // a heading that may be one name, although its words are read as two columns
 	measure   measure // nil if the lines are ASCII, and so do not show it
 }
 
@@ -85,6 +86,7 @@ func layoutOf(head []byte, header bool) layout {
 		spans = spansOf(lines)
 		if header {
 			spans = mergeSpans(spans, len(lines) > 1)
+			l.splitName = findSplitName(spans, lines)
 		}
 	}
 	for i := 1; i < len(spans); i++ {
@@ -98,8 +100,8 @@ func layoutOf(head []byte, header bool) layout {
 }
 
 // splitHeaderNames adds a boundary between header names that are at least two spaces apart, if a misaligned line has
-// hidden that boundary. It picks the position that cuts through the fewest values. The lines with those values are
-// rejected at run time.
+// hidden that boundary. It picks the position that cuts through the fewest values. The lines with those values then
+// fail the run.
 func (l *layout) splitHeaderNames(lines []string) {
 	names := spansOf(lines[:1])
 	var chars [][]rune
@@ -202,6 +204,28 @@ func mergeSpans(spans []span, hasRows bool) []span {
 	return out
 }
 
+// findSplitName returns the heading above two spans that may be one column of two words, or "". Only a header that has
+// wider gaps elsewhere suggests that. A line that is padded within either span shows that they are two columns.
+func findSplitName(spans []span, lines []string) string {
+	for i := 1; i < len(spans) && hasGap(lines[0]); i++ {
+		left, right := spans[i-1], spans[i]
+		isPadded := func(line string) bool {
+			chars := []rune(line)
+			second := right.of(chars)
+			return strings.TrimSpace(second) != "" && (second[0] == ' ' || chars[left.from] == ' ' || chars[left.to-1] == ' ')
+		}
+		if right.from-left.to == 1 && !slices.ContainsFunc(lines, isPadded) {
+			return strings.TrimSpace(span{from: left.from, to: right.to}.of([]rune(lines[0])))
+		}
+	}
+	return ""
+}
+
+// of returns the part of a line that is in the span.
+func (s span) of(line []rune) string {
+	return string(line[min(s.from, len(line)):min(s.to, len(line))])
+}
+
 // cutBetween returns the boundary between two columns. Lines after the sample may have longer values, so the gap
 // between the columns is assigned to the column whose values would extend into it. That is the left column, unless
 // the right column is right-aligned.
@@ -209,11 +233,10 @@ func cutBetween(left, right span, lines []string) int {
 	leftAligned, rightAligned := true, true // whether the right column is left-aligned, and whether the left column is right-aligned
 	for _, line := range lines {
 		chars := []rune(line)
-		part := func(s span) string { return string(chars[min(s.from, len(chars)):min(s.to, len(chars))]) }
-		if s := part(right); strings.TrimSpace(s) != "" && s[0] == ' ' {
+		if s := right.of(chars); strings.TrimSpace(s) != "" && s[0] == ' ' {
 			leftAligned = false
 		}
-		if strings.TrimSpace(part(left)) != "" && (len(chars) < left.to || chars[left.to-1] == ' ') {
+		if strings.TrimSpace(left.of(chars)) != "" && (len(chars) < left.to || chars[left.to-1] == ' ') {
 			rightAligned = false
 		}
 	}

@@ -27,14 +27,14 @@ func (c *converter) chooseUnit(t *plaintext.Text, head []byte, opts *plan.ReadOp
 		case c.bytesIn(line) == c.end:
 			exactLines++
 		default:
-			c.lateNotes = &t.LateNotes
+			c.unitDoubts = &t.LateNotes
 			return
 		}
 	}
 	if c.inBytes = multibyteLines > 0 && exactLines+multibyteLines > 1; c.inBytes {
 		t.Note("the widths are counted in bytes; set width_unit=characters on @source to count characters")
 	} else {
-		c.lateNotes = &t.LateNotes
+		c.unitDoubts = &t.LateNotes
 	}
 }
 

@@ -204,6 +204,9 @@ func (r *FastReader) lookUp(b []byte) *fastKey {
 		key = &fastKey{keyText: newKeyText([]byte(quotedKey), r.s.key), next: &r.start}
 		key.column, r.keys[quotedKey] = r.findColumn(), key
 	}
+	if key != nil && key.column < 0 && r.s.t.Guesses.NoOtherColumns { // The scanner checks such a value.
+		return nil
+	}
 	*recent = key
 	return key
 }

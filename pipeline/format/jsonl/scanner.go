@@ -546,6 +546,7 @@ func Finish[T any](s *Scanner, b *sdk.Batch[T], seen uint64, seenOverflow []uint
 	n, err := s.EndLine()
 	b.Origins[len(b.Origins)-1].Len = n
 	if err != nil {
+		err = s.preferSyntaxError(err, n)
 		field := ""
 		if re, ok := errors.AsType[*sdk.RowError](err); ok {
 			field, err = re.Field, re.Err

@@ -95,7 +95,7 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 		if _, exact := keys.normalised[c.Name]; !exact && keys.ambiguous[0][folded] {
 			matched = false
 		}
-		if !matched && records > 0 && c.MissingRule == "" && !c.NullPartition {
+		if !matched && records > 0 && c.MissingRule == "" && !c.NullPartition && t.Sampled == nil { // An inferred name is not a typo.
 			note := fmt.Sprintf("key %q not found in the first records", c.Name)
 			if nearest := spell.Nearest(c.Name, keys.names); nearest != "" {
 				note += fmt.Sprintf("; did you mean %q?", nearest)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/types/text"
+	"github.com/runink/runink/pipeline/format"
 )
 
 // consumeNull consumes a null and reports whether there was one. Python writes NaN for a missing number, although
@@ -62,7 +63,7 @@ func (s *Scanner) failType(want string) {
 }
 
 // errUnpairedSurrogate is the error for a UTF-16 surrogate escape without its partner (RFC 8259, 8.2).
-var errUnpairedSurrogate = errors.New(`the string has an unpaired surrogate escape, such as \ud83d; the program that wrote it truncated the string in the middle of a character`)
+const errUnpairedSurrogate = format.Malformed(`the string has an unpaired surrogate escape, such as \ud83d; the program that wrote it truncated the string in the middle of a character`)
 
 // String reads a string into v. It returns false for null and after an error.
 func (s *Scanner) String(v *string) bool {

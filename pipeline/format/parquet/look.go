@@ -38,7 +38,7 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 	for _, c := range f.root.Columns() {
 		k, err := columnKind(c, false)
 		if err != nil {
-			t.Notes = append(t.Notes, format.Warningf("column %q is skipped because it %v, which this version cannot read", c.Name(), err))
+			t.Notes = append(t.Notes, format.Warningf("column %q is skipped because it %v, which this version cannot read", c.Name(), err).About(format.Unreadable, c.Name()))
 			continue
 		}
 		k = arrowTypes.refine(c.Name(), k)

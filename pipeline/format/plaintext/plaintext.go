@@ -56,12 +56,22 @@ type Findings struct {
 	Durations []string
 	// RepeatedLabels lists the columns that had a label in a skipped repetition of the header.
 	RepeatedLabels []string
+	// OtherSheets lists the sheets of a workbook that are not read, unless the source has selected its sheet.
+	OtherSheets []string
 	// RowText says for each column of an XML document whether all its values are the own text of rows.
 	RowText map[string]bool
 	// Shapes returns the shapes seen so far in the rows of an XML document. It is nil for other formats.
 	Shapes func() *plan.XMLShapes
 	// UsedShapes holds the shapes that are used to convert the rows.
 	UsedShapes *plan.XMLShapes
+}
+
+// NameOtherSheets returns OtherSheets as the suffix of a message, or "" if there are none.
+func (f *Findings) NameOtherSheets() string {
+	if len(f.OtherSheets) == 0 {
+		return ""
+	}
+	return "; the other sheets are " + format.Quote(f.OtherSheets)
 }
 
 // Close releases the decompressors. It does not close the file.

@@ -7,7 +7,8 @@ import (
 )
 
 // deviationTracker adds a note when a valid record has something that was not seen when the source was sampled: a
-// missing value or a duplicate key. It is not safe for concurrent use.
+// missing value or a duplicate key. With plan.Guesses such a record is not valid, so only the sources without them get
+// these notes. It is not safe for concurrent use.
 type deviationTracker struct {
 	lateNotes *format.LateNotes // nil for a source with a contract
 	reported  []uint8           // by field: the kinds that have already been reported

@@ -281,6 +281,9 @@ func (s *Schema) json(t *jsonl.Table, useFastPath bool) *Decoder {
 				}
 				nextField = i + 1
 				f, bit := &s.fields[i], uint64(1)<<(i%64)
+				if seen[i/64]&bit != 0 && f.used {
+					sc.RejectDuplicate(i)
+				}
 				if seen[i/64]&bit != 0 && (!f.used || d.deviations.noteDuplicate(i) && isAlias) { // the exact name takes precedence over an alias
 					sc.Raw()
 				} else if f.fromJSON(sc, d.Rows.Cols[i], row) {
@@ -311,7 +314,7 @@ func (s *Schema) findField(sc *jsonl.Scanner) (i int, isAlias bool) {
 	if sc.Alias() {
 		return s.index[string(sc.Key())], true
 	}
-	sc.Skip()
+	sc.SkipUnknown()
 	return -1, false
 }
 

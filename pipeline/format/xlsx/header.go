@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/csv"
 )
 
@@ -17,9 +18,9 @@ const (
 
 // header is one interpretation of the first rows of a sheet as column names.
 type header struct {
-	names       []string // by column
-	top, bottom int      // first and last header row; 0 if the sheet has no header
-	warning     string   // see csv.Columns.HeaderWarning
+	names       []string    // by column
+	top, bottom int         // first and last header row; 0 if the sheet has no header
+	doubt       format.Note // see csv.Columns.HeaderDoubt
 }
 
 // sheetStart holds the first rows of a sheet and its merged ranges.
@@ -64,11 +65,11 @@ func (h *sheetStart) singleRowHeader(useBlankRows bool) header {
 			afterBlank = append(afterBlank, i > 0 && r.number > h.rows[i-1].number+1)
 		}
 	}
-	index, isRecord, warning := csv.DetectHeader(records, afterBlank)
+	index, isRecord, doubt := csv.DetectHeader(records, afterBlank)
 	if isRecord {
 		return header{}
 	}
-	return header{records[index], h.rows[index].number, h.rows[index].number, warning}
+	return header{records[index], h.rows[index].number, h.rows[index].number, doubt}
 }
 
 // detectHeader is like singleRowHeader, but also detects a multi-row header from its merged cells.

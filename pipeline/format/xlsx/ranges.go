@@ -146,9 +146,9 @@ func (f *mergeFiller) dropHeader(h header) {
 // fill fills the merged cells of row r. If no mode is set, it fills only labels and dates, and only downwards,
 // because a repeated amount would be counted twice in a sum.
 //
-// The results are examples for the caller's notes. filled is a merged range that was filled. leftBlank is a merged
-// range that was left blank in this row because its value may be an amount.
-func (f *mergeFiller) fill(r *row) (filled, leftBlank plan.Range) {
+// filled is a merged range that was filled, as an example for the caller's note. leftBlank holds the
+// merged ranges that were left blank in this row because their values may be amounts.
+func (f *mergeFiller) fill(r *row) (filled plan.Range, leftBlank []plan.Range) {
 	f.active = slices.DeleteFunc(f.active, func(m activeMerge) bool { return m.Bottom < r.number })
 	for _, m := range f.active {
 		last := m.Left
@@ -159,7 +159,7 @@ func (f *mergeFiller) fill(r *row) (filled, leftBlank plan.Range) {
 			switch {
 			case r.at(column).text != "" || f.mode == plan.MergedBlank:
 			case f.mode == "" && m.value.mayBeAmount():
-				leftBlank = m.Range
+				leftBlank = append(leftBlank, m.Range)
 			default:
 				r.set(column, m.value)
 				filled = m.Range

@@ -33,6 +33,7 @@ type table struct {
 	hasValues        []bool // whether each column has contained a value other than a label
 	reported         map[string]bool
 	onRepeatedHeader func(row)
+	onBlankMerge     func(plan.Range) // for a merged range whose value is not copied, because it may be an amount
 }
 
 // readAhead reads until n rows are buffered, and reports whether the sheet has that many.
@@ -64,7 +65,7 @@ func (t *table) readHeader(opts *plan.ReadOptions) ([]string, error) {
 		return nil, err
 	}
 	if len(t.lookahead) == 0 {
-		return nil, errs.E(errs.Invalid, op, "%w: sheet %q has no values", format.ErrEmpty, t.sheet).WithHint("check sheet=, header_row= and range= on @source")
+		return nil, errs.E(errs.Invalid, op, "%w: sheet %q has no values%s", format.ErrEmpty, t.sheet, t.text.NameOtherSheets()).WithHint("check sheet=, header_row= and range= on @source")
 	}
 	h := &sheetStart{rows: t.lookahead, merges: merges}
 	var chosen header
@@ -96,7 +97,7 @@ func (t *table) findHeader(h *sheetStart, opts *plan.ReadOptions) header {
 		chosen = h.bestHeaderFor(t.text.SourceColumns)
 	} else if !opts.SimpleHeader {
 		chosen = h.detectHeader()
-		t.text.LateNotes.Warn(chosen.warning)
+		t.text.LateNotes.AddDoubt(chosen.doubt)
 	}
 	if chosen.bottom != simple.bottom || !slices.Equal(chosen.names, simple.names) {
 		t.text.RevisedHeader = true
@@ -218,8 +219,7 @@ func (t *table) fillMerged(r *row) {
 	if filled.Top > 0 && t.merges.mode == "" {
 		t.note("filled", "labels in merged cells such as %s are repeated in each of their rows; set merged=blank on @source to leave the other rows empty", FormatRange(filled))
 	}
-	if leftBlank.Top > 0 {
-		t.warn("left", "column %s has numbers in merged cells such as %s, which are read only in their first row; set merged=fill or merged=blank on @source",
-			strings.TrimRight(cellName(leftBlank.Left-1, 0), "0"), FormatRange(leftBlank))
+	for _, area := range leftBlank {
+		t.onBlankMerge(area)
 	}
 }

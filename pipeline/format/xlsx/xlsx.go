@@ -8,6 +8,7 @@ package xlsx
 import (
 	"archive/zip"
 	"errors"
+	"fmt"
 	"io"
 	"path"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/plaintext"
 	"github.com/runink/runink/pipeline/format/unpack"
 )
@@ -50,7 +52,8 @@ func Convert(t *plaintext.Text, in plaintext.File, opts *plan.ReadOptions) (io.R
 		t.Note("reading sheet %q and not %s; set sheet= on @source to read another", s.name, format.Quote(otherSheets))
 	}
 	c := &converter{usedNames: nameSet{}, table: table{rowReader: rowReader{book: b, sheet: s.name}, text: t, options: &opts.TableOptions, reported: map[string]bool{}}}
-	c.onRepeatedHeader = c.recordLabels
+	c.onRepeatedHeader, c.onBlankMerge = c.recordLabels, c.doubtMerge
+	c.decimal, c.thousands = opts.Decimal, opts.Thousands
 	c.merges.mode, c.merges.readRange = opts.Merged, opts.Range
 	if c.merges.pending, err = b.mergedRanges(s.part); err != nil {
 		return nil, err
@@ -60,6 +63,12 @@ func Convert(t *plaintext.Text, in plaintext.File, opts *plan.ReadOptions) (io.R
 	}
 	if c.tokens, err = b.open(s.part); err != nil {
 		return nil, err
+	}
+	if opts.Sheet == "" && len(otherSheets) > 0 {
+		t.OtherSheets = otherSheets
+		if err := c.checkDefaultSheet(); err != nil {
+			return nil, err
+		}
 	}
 	names, err := c.readHeader(opts)
 	if err != nil {
@@ -128,6 +137,9 @@ type converter struct {
 	table
 	columns   []column
 	usedNames nameSet
+
+	decimal, thousands string // the separators of the numbers that are stored as text
+	lastRecord         row    // the last row so far that has several values
 }
 
 // column is an output column. key is nil until the column has a name or a value.
@@ -138,6 +150,7 @@ type column struct {
 	// ignored.
 	wantsNumber bool
 	wantsJSON   bool
+	isNumeric   bool // the source's type is an integer, a float or a decimal
 }
 
 // setName gives a column a unique name.
@@ -147,6 +160,7 @@ func (c *converter) setName(index int, name string) {
 	for _, f := range c.text.SourceColumns {
 		if f.Type != "string" && plan.NormalizeName(f.Name) == plan.NormalizeName(name) {
 			col.wantsNumber, col.wantsJSON = true, f.Type == "json"
+			col.isNumeric = plan.IsNumber(f.Type)
 		}
 	}
 	c.columns[index] = col
@@ -183,8 +197,14 @@ func (c *converter) nameColumnsOf(r row) {
 // order.
 func (c *converter) appendLine(dst []byte) ([]byte, error) {
 	r, err := c.next()
+	if errors.Is(err, io.EOF) && c.options.SkipFooter == nil && c.options.Range.Bottom == 0 {
+		c.text.LateNotes.AddDoubt(csv.TotalsDoubt(c.lastRecord.texts()))
+	}
 	if err != nil {
 		return nil, err
+	}
+	if slices.ContainsFunc(r.values[:len(r.values)-1], func(v value) bool { return v.text != "" }) {
+		c.lastRecord = r
 	}
 	c.nameColumnsOf(r)
 	separator := byte('{')
@@ -194,6 +214,11 @@ func (c *converter) appendLine(dst []byte) ([]byte, error) {
 			continue
 		}
 		c.observe(v, i, r.number)
+		if v.kind == kindLabel && col.isNumeric {
+			if number, ok := csv.PlainNumber(v.text, c.decimal, c.thousands); ok {
+				v = value{text: number, kind: kindNumber}
+			}
+		}
 		dst, separator = append(append(dst, separator), col.key...), ','
 		switch {
 		case v.text == "", col.wantsNumber && !col.wantsJSON && strings.TrimSpace(v.text) == "":
@@ -210,18 +235,28 @@ func (c *converter) appendLine(dst []byte) ([]byte, error) {
 }
 
 // observe records the properties of a cell that its JSON value cannot express, such as an uncalculated formula or an
-// elapsed-time format. It adds a warning for those that may surprise the user.
+// elapsed-time format. It adds a doubt or a warning for those that may surprise the user.
 func (c *converter) observe(v value, column, row int) {
 	switch name := c.columns[column].name; {
 	case v.warning == uncalculated:
-		c.warn("uncalculated "+name, "column %q has formulas that were probably never calculated: cell %s stores 0 and the workbook requests a "+
-			"recalculation; open the workbook in a spreadsheet application and save it",
-			name, cellName(column, row))
-	case v.warning == sumsRowsAbove:
-		c.warn("sum", "column %q has a sum of the rows above in cell %s, which is read as a record; exclude it with skip_footer= or range= on @source, or with a filter", name, cellName(column, row))
+		cause := fmt.Sprintf("column %q has formulas that were probably never calculated: cell %s stores 0 and the workbook requests a recalculation", name, cellName(column, row))
+		c.text.LateNotes.AddDoubt(format.Doubt(format.OtherTopic, name, cause, "open the workbook in a spreadsheet application and save it"))
+	case v.warning == sumsRowsAbove && (c.options.SkipFooter == nil || *c.options.SkipFooter > 0):
+		cause := fmt.Sprintf("column %q has a sum of the rows above in cell %s", name, cellName(column, row))
+		c.text.LateNotes.AddDoubt(format.Doubt(format.Totals, "", cause, "exclude that row with skip_footer= or range= on @source, or set skip_footer=0 to read it as a record"))
 	case v.kind == kindError:
 		c.warn("error "+name, "column %q has error cells such as %s in %s, which are read as missing values unless the column is text", name, v.text, cellName(column, row))
 	case v.kind == kindElapsed && !slices.Contains(c.text.Durations, name):
 		c.text.Durations = append(c.text.Durations, name)
 	}
+}
+
+// doubtMerge records that a number in merged cells may belong to each of their rows, like a year, or only once, like a fee.
+func (c *converter) doubtMerge(area plan.Range) {
+	if area.Left > len(c.columns) || c.columns[area.Left-1].key == nil {
+		return
+	}
+	name := c.columns[area.Left-1].name
+	cause := fmt.Sprintf("column %q has numbers in merged cells such as %s", name, FormatRange(area))
+	c.text.LateNotes.AddDoubt(format.Doubt(format.OtherTopic, name, cause, "set merged=fill on @source to read them in each of their rows, or merged=blank to read them only in their first row"))
 }

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/csv"
 )
 
 // encoder encodes elements as JSON, using one consistent shape for each path.
@@ -16,6 +18,7 @@ type encoder struct {
 	naming                naming
 	rowText               map[string]bool // see plaintext.Findings.RowText; nil if the columns are known
 	numbers               map[string]bool // the numeric columns
+	decimal, thousands    string          // the separators of their values
 	lists, objects, mixed map[string]bool
 	names                 map[string]string
 	// scalars holds the columns that the source reads as single values, regardless of their shape in other rows.
@@ -65,11 +68,13 @@ func newEncoder(shapes *plan.XMLShapes, wanted []plan.Field, lateNotes *format.L
 	return c
 }
 
-// reportShape adds a note, once per path, about an element whose shape differs from that in earlier rows.
-func (c *encoder) reportShape(path, format string) {
-	if !c.reported[path] && len(c.reported) < maxObserved {
+// reportShape adds a doubt, once per path, about an element whose shape differs from that in earlier rows. cause and
+// remedy are formats for the path. A column that is not JSON needs no doubt, because it cannot hold the value.
+func (c *encoder) reportShape(path, cause, remedy string) {
+	column, _, _ := strings.Cut(path, "/")
+	if !c.reported[path] && len(c.reported) < maxObserved && !c.scalars[column] {
 		c.reported[path] = true
-		c.lateNotes.Add(fmt.Sprintf(format, path))
+		c.lateNotes.AddDoubt(format.Doubt(format.OtherTopic, column, fmt.Sprintf(cause, path), fmt.Sprintf(remedy, path)))
 	}
 }
 
@@ -171,9 +176,9 @@ func (c *encoder) appendGroup(dst []byte, g group, path string) []byte {
 	case len(g.elements) == 1:
 		c.reportReshaped(path, g.name, "a list")
 	case slices.ContainsFunc(g.elements, func(e *element) bool { return e.namespace != first.namespace }):
-		c.reportShape(path, "elements named %q from two namespaces are read as one column, because the sampled rows had only one of the namespaces")
+		c.reportShape(path, "elements named %q have two namespaces, but the sampled rows had only one", "set as_written=[%q] on @source to read them as one")
 	case !isList:
-		c.reportShape(path, "element %[1]q is a list where it repeats and a single value elsewhere; set lists=[%[1]q] on @source to make it a list in all rows")
+		c.reportShape(path, "element %q repeats only in rows that were not sampled", "set lists=[%[1]q] on @source to make it a list in all rows, or as_written=[%[1]q] to keep its shape in each row")
 	}
 	separator := byte('[')
 	for _, e := range g.elements {
@@ -183,10 +188,16 @@ func (c *encoder) appendGroup(dst []byte, g group, path string) []byte {
 }
 
 func (c *encoder) appendElement(dst []byte, e *element, path string) []byte {
-	switch s := e.value(); {
+	s := e.value()
+	if c.numbers[path] {
+		if number, ok := csv.PlainNumber(s, c.decimal, c.thousands); ok {
+			s = number
+		}
+	}
+	switch {
 	case !e.isValue() || s != "" && c.objects[path] && !c.scalars[path] && e.name != "":
 		if c.objectsKnown && !c.objects[path] {
-			c.reportShape(path, "element %q has attributes or children only in rows that were not sampled, so it is an object in those rows and a plain value elsewhere")
+			c.reportShape(path, "element %q has attributes or children only in rows that were not sampled", "set as_written=[%q] on @source to keep its shape in each row")
 		}
 		if e.isValue() {
 			c.reportReshaped(path, e.name, "an object")

@@ -139,7 +139,8 @@ func (r *rowReader) closeAncestor() {
 	closed.offset = len(r.current.text)
 	r.current.children = append(r.current.children, closed.element)
 	if r.current.written {
-		r.encoder.lateNotes.Add(fmt.Sprintf("element <%s> appears too long after the first rows of its <%s>, so those rows do not include it", closed.name, r.current.name))
+		cause := fmt.Sprintf("element <%s> appears too long after the first rows of its <%s> to be added to them", closed.name, r.current.name)
+		r.current.doubt(r.encoder.lateNotes, closed.name, cause)
 	}
 }
 
@@ -150,23 +151,35 @@ func (r *rowReader) appendAncestors(dst []byte, a *ancestor) []byte {
 		return dst
 	}
 	dst, a.written = r.appendAncestors(dst, a.parent), true
-	prefix := a.name
-	for outer := a.parent; outer != nil; outer = outer.parent {
-		if outer.name == a.name {
-			prefix += "_" + a.name
-		}
-	}
+	prefix := a.prefix()
 	columns := &element{}
 	for _, g := range r.encoder.members(&element{attributes: a.attributes, children: a.children}, prefix) {
 		if value := *g.elements[0]; len(g.elements) == 1 && !a.holdsRows[g.name] {
 			value.name = prefix + "_" + g.name
 			columns.children = append(columns.children, &value)
 		} else if !a.holdsRows[g.name] {
-			r.encoder.lateNotes.Add(fmt.Sprintf("element <%s> repeats within <%s>, so the rows there have no %s_%[1]s; to get all its values, use element=%[2]s and explode", g.name, a.name, prefix))
+			a.doubt(r.encoder.lateNotes, g.name, fmt.Sprintf("element <%s> repeats within <%s>, so it has no single value for the rows there", g.name, a.name))
 		}
 	}
 	if r.observer != nil {
 		r.observer.add(columns)
 	}
 	return r.encoder.appendMembers(dst, columns, "")
+}
+
+// prefix returns the start of the names of the ancestor's columns.
+func (a *ancestor) prefix() string {
+	prefix := a.name
+	for outer := a.parent; outer != nil; outer = outer.parent {
+		if outer.name == a.name {
+			prefix += "_" + a.name
+		}
+	}
+	return prefix
+}
+
+// doubt records that some rows lack the value of one of the ancestor's children.
+func (a *ancestor) doubt(notes *format.LateNotes, child, cause string) {
+	column := a.prefix() + "_" + child
+	notes.AddDoubt(format.Doubt(format.OtherTopic, column, cause, fmt.Sprintf("set element=%s on @source and explode its rows, or do not read %s", a.name, column)))
 }

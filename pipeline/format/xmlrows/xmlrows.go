@@ -64,6 +64,7 @@ func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io
 		t.UsedShapes = MergeShapes(opts.XML, o.shapes(headTokens.prefixes))
 	}
 	r := &rowReader{tokens: NewTokens(in, documentLabel), prefix: prefix, name: name, wrapped: root.wrapsSameName(), includeParents: opts.Parents, encoder: newEncoder(t.UsedShapes, t.SourceColumns, &t.LateNotes)}
+	r.encoder.decimal, r.encoder.thousands = opts.Decimal, opts.Thousands
 	r.encoder.chooseNames(firstRows, name, t.SourceColumns, cmp.Or(opts.XML, &plan.XMLShapes{}).SingleValues)
 	if opts.XML != nil && (opts.XML.Infer || t.SourceColumns == nil) {
 		r.encoder.noteInferredShapes(opts.XML, t.SourceColumns)

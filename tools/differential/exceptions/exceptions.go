@@ -56,7 +56,7 @@ var reasons = [count]string{
 	Unspecified:     "the clock, random numbers, estimates, the sign of NaN, and the order of distinct elements or of merged members have no single right result",
 	OracleFault:     "a database crashes, overflows or invents digits, so there is no result to compare with",
 	ReportedGuess:   "a query on texts such as 1234,5 may be refused or warned of, because only the user knows what they mean",
-	BeyondSample:    "a value that contradicts the sample of an untyped file is rejected or reported, because the plan is fixed before the file is read",
+	BeyondSample:    "a value that contradicts the sample of an untyped file fails the run or keeps its text, because the plan is fixed before the file is read",
 }
 
 // String describes the behaviour, and gives its reason.

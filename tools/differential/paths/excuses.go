@@ -2,6 +2,7 @@ package paths
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -43,8 +44,11 @@ func (j job) collectsJSONNull() bool {
 	return j.probe.name == "collect" && slices.ContainsFunc(j.input.Rows, func(r row) bool { return r.V != nil && !isNotJSONNull(j.input.Type, r.V) })
 }
 
+// misfitMessage matches the errors for rows that contradict a sample.
+var misfitMessage = regexp.MustCompile(`inferred|sampled`)
+
 func excuseBeyondSample(err error) error {
-	if symptomOf(err) == rejected {
+	if symptomOf(err) == failed && misfitMessage.MatchString(err.Error()) {
 		return excused{err, exceptions.BeyondSample}
 	}
 	return err
