@@ -208,6 +208,9 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 				s.Out = os.Stdout
 			}
 		}
+		if err := s.RemoveAbandoned(); err != nil {
+			return nil, blockError(l.plan, &b, err)
+		}
 		if l.sinks[b.Name] = s; b.Kind == plan.KindDLQ {
 			l.sinks[b.Name] = &deadLetterSink{FileSink: *s, accumulates: l.plan.OutlivesDeadLetters(&b)}
 		}
