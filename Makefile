@@ -309,6 +309,12 @@ CASES ?= 10000
 soak-changes: setup ## compare CASES=10000 random queries over changing tables with PostgreSQL, under kills; SEED sets the seed
 	RUNINK_CASES=$(CASES) RUNINK_SEED=$(SEED) go test ./tools/differential/incremental -run '^Test(AgainstPostgres|BadValues)$$' -count=1 -v -timeout 24h
 
+STEPS ?= 20000
+
+.PHONY: soak-lives
+soak-lives: setup ## check STEPS=20000 random events in the lives of batch pipelines against a model; SEED sets the seed
+	RUNINK_STEPS=$(STEPS) RUNINK_SEED=$(SEED) go test ./tools/differential/life -count=1 -timeout 24h
+
 COMMANDS ?= 5000
 
 .PHONY: soak-slurm
