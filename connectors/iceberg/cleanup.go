@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,7 +37,7 @@ func hashedDirectory(mark string, n int) string {
 const streamCleanUpInterval = time.Hour
 
 // cleanUp deletes the files that were written for a publication, and that its snapshot does not use. The publication
-// must be either committed or abandoned.
+// must be either committed, or abandoned before any attempt to commit it.
 func (c *client) cleanUp(ctx context.Context, p connector.Publication) error {
 	if p.Recurs() && time.Since(c.swept) < streamCleanUpInterval {
 		return nil
@@ -79,6 +81,10 @@ func (t *table) unusedFilesOf(ctx context.Context, p connector.Publication) (unu
 	if err != nil {
 		return nil, err
 	}
+	// Only a commit writes a manifest list, so an up-to-date table would have the publication.
+	if !committed && slices.ContainsFunc(marked, isManifestList) {
+		return nil, errStale
+	}
 	used := map[string]bool{}
 	if err := t.addFiles(ctx, snapshots, used); err != nil {
 		return nil, err
@@ -91,6 +97,8 @@ func (t *table) unusedFilesOf(ctx context.Context, p connector.Publication) (unu
 	}
 	return unused, nil
 }
+
+func isManifestList(file string) bool { return strings.HasPrefix(path.Base(file), manifestListPrefix) }
 
 // markedFiles lists the files of the current publication.
 func (t *table) markedFiles(ctx context.Context) (files []string, err error) {

@@ -15,7 +15,7 @@ import (
 
 // catalog keeps the current metadata of one table.
 type catalog interface {
-	// load returns errNoTable if the table does not exist.
+	// load returns errNoTable if the table does not exist. A catalog with a cache may return an earlier state.
 	load(ctx context.Context) (*table, error)
 	// create returns errConflict if the table exists.
 	create(ctx context.Context, d *definition) error
@@ -30,6 +30,7 @@ type catalog interface {
 var (
 	errNoTable  = errors.New("there is no Iceberg table")
 	errConflict = errors.New("another writer changed the table")
+	errStale    = errors.New("the catalog has returned an outdated version of the table")
 )
 
 // tables implements the connector. It keeps the client of the last endpoint.
@@ -46,7 +47,8 @@ type client struct {
 	// budget is the memory, in bytes, for each of: the keys, the open data file, and the rows that wait for it.
 	budget  int
 	backoff retry.Backoff
-	swept   time.Time // see cleanUp
+	swept   time.Time    // see cleanUp
+	newest  tableVersion // the newest version that the client has loaded or committed
 
 	listed *connector.TableSchema
 	// planned holds the files with deletes of the snapshot that is being read.
@@ -92,16 +94,31 @@ const (
 	maxConflicts = 30
 )
 
+// tableVersion orders the states of a table. Not even a rollback lowers its last sequence number.
+type tableVersion struct {
+	uuid     string
+	sequence int64
+}
+
+// load waits for a version of the table that is at least as new as those that the client has seen.
 func (c *client) load(ctx context.Context) (*table, error) {
 	for backoff := c.backoff; ; {
 		t, err := c.catalog.load(ctx)
+		if err == nil && t.UUID == c.newest.uuid && t.LastSequenceNumber < c.newest.sequence {
+			err = errStale
+		}
 		if err == nil {
 			t.store, t.budget = c.store, c.budget
+			c.newest = tableVersion{t.UUID, t.LastSequenceNumber}
 			return t, nil
 		}
-		if isPermanent(err) || backoff.Retries() == maxFailures || backoff.Wait(ctx) != nil {
-			return nil, err
+		if !isPermanent(err) && backoff.Retries() < maxFailures && backoff.Wait(ctx) == nil {
+			continue
 		}
+		if errors.Is(err, errStale) { // The table may have been restored from a backup, which the ledger must get to see.
+			c.newest = tableVersion{}
+		}
+		return nil, err
 	}
 }
 
@@ -126,6 +143,9 @@ func (c *client) change(ctx context.Context, prepare func(*table) (*update, erro
 		}
 		switch err = c.catalog.commit(ctx, t, u); {
 		case err == nil:
+			if u.snapshot != nil {
+				c.newest.sequence = u.snapshot.SequenceNumber
+			}
 			c.store.discard(ctx, append(abandoned, u.obsolete...)) // only now is it certain that the earlier attempts will never be applied
 			return nil
 		case isPermanent(err):
