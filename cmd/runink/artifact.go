@@ -91,6 +91,10 @@ where the text came from. --spreadsheet prefixes such cells with an apostrophe; 
 			if err != nil {
 				return err
 			}
+			if out.External && r.State != "succeeded" {
+				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s, and its rows may not be in %s, because the run's state is %s", args[0], out.Uri, r.State).
+					WithHint("run `runink explain %s` to see why", r.Id)
+			}
 			if out.External {
 				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s; its %d rows are in %s", args[0], out.Rows, out.Uri).
 					WithHint("read them from there, for example with: %s", overview.ShowCommand(out))

@@ -180,7 +180,10 @@ func (s *stagedChunk) dataFiles() (files []iceberg.DataFile, _ error) {
 }
 
 func errStaged(err error) error {
-	return connector.Invalid("run the pipeline again, and do not remove orphan files from the table meanwhile", "the staged files are missing or damaged: %w", err)
+	return &connector.Error{
+		Err: fmt.Errorf("the staged files are missing or damaged: %w", err), Permanent: true, Lost: true,
+		Hint: "run the pipeline again, and neither recreate the table nor remove its orphan files meanwhile",
+	}
 }
 
 // fits reports whether the files are valid in a table. Any later schema can read the columns whose IDs were final, but
@@ -253,7 +256,9 @@ func (c *client) commitStaged(ctx context.Context, p connector.Publication, rece
 		}
 	}
 	chunks, err := c.readChunks(ctx, receipts)
-	if err != nil {
+	if isLost(err) { // An earlier call may have deleted them, after a commit that the catalog has not shown yet.
+		return false, c.confirmLoss(ctx, p, err)
+	} else if err != nil {
 		return false, err
 	}
 	if c.mode == modeUpsert {
@@ -286,6 +291,30 @@ func (c *client) commitStaged(ctx context.Context, p connector.Publication, rece
 	})
 }
 
+func isLost(err error) bool {
+	e, ok := errors.AsType[*connector.Error](err)
+	return ok && e.Lost
+}
+
+// confirmLoss returns loss, unless the table turns out to have the publication.
+func (c *client) confirmLoss(ctx context.Context, p connector.Publication, loss error) error {
+	for backoff := c.backoff; backoff.Retries() < maxFailures; {
+		if err := backoff.Wait(ctx); err != nil {
+			return err
+		}
+		t, err := c.load(ctx)
+		if errors.Is(err, errNoTable) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		if done, err := t.has(p); done || err != nil {
+			return err
+		}
+	}
+	return loss
+}
+
 func (c *client) readChunks(ctx context.Context, receipts []connector.Receipt) ([]*stagedChunk, error) {
 	chunks := make([]*stagedChunk, len(receipts))
 	group, ctx := errgroup.WithContext(ctx)
@@ -305,10 +334,27 @@ func (c *client) readChunks(ctx context.Context, receipts []connector.Receipt) (
 			}
 			first.CompareAndSwap(nil, chunks[i])
 			chunks[i].share(first.Load())
-			return nil
+			return c.checkDataFiles(ctx, chunks[i])
 		})
 	}
 	return chunks, group.Wait()
+}
+
+// checkDataFiles keeps missing files out of the table. They are older than their chunk's description, so a removal of
+// orphan files can take them and leave it.
+func (c *client) checkDataFiles(ctx context.Context, chunk *stagedChunk) error {
+	files, err := chunk.dataFiles()
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if _, err := c.store.Size(ctx, f.FilePath()); errors.Is(err, fs.ErrNotExist) {
+			return errStaged(err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // share saves the memory for columns that another chunk has too.

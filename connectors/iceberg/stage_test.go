@@ -218,6 +218,23 @@ func TestStagingFailures(t *testing.T) {
 	f.want("")
 }
 
+func TestLostStagedFiles(t *testing.T) {
+	for name, pattern := range map[string]string{"the table is recreated": "t", "a data file is removed": "t/data/*.parquet"} {
+		t.Run(name, func(t *testing.T) {
+			f := newTable(t)
+			receipt := f.stage("run", items+"; 1 a")
+			for _, path := range must(filepath.Glob(filepath.Join(f.parentDir(), pattern))) {
+				f.check(os.RemoveAll(path))
+			}
+			f.writer().write(items + "; 2 b")
+			if err := f.commitStaged("run", receipt); !isLost(err) {
+				t.Errorf("got the error %v, want one for lost files", err)
+			}
+			f.want("2 b")
+		})
+	}
+}
+
 func TestKilledPublicationLeavesNoFiles(t *testing.T) {
 	f := newTable(t, "mode=upsert", "key=id")
 	f.write(items + "; 1 a; 2 a")

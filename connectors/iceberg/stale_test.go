@@ -94,6 +94,17 @@ func TestStreamWaitsForItsLastCommit(t *testing.T) {
 	f.want("1 a; 2 b; 3 c")
 }
 
+func TestRepeatedCommitAfterStaleResponse(t *testing.T) {
+	f := newTable(t)
+	f.write(items + "; 1 a")
+	receipt := f.stage("run", items+"; 2 b")
+	c := f.lag(0)
+	f.check(f.writer().commitStaged("run", receipt))
+	c.left = 2
+	f.check(f.commitStaged("run", receipt))
+	f.want("1 a; 2 b")
+}
+
 // A response from before the expired snapshots lacks both them and the snapshots that have inherited their files.
 func TestStaleResponseAfterExpiry(t *testing.T) {
 	f := newTable(t)

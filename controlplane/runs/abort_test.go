@@ -175,6 +175,25 @@ func TestStagedOutputThatRemains(t *testing.T) {
 	}
 }
 
+func TestLostStagedOutput(t *testing.T) {
+	for _, tt := range []struct {
+		version     uint16
+		kind, phase string
+	}{{6, "not_found", model.RunFailed}, {6, "invalid", model.RunPublishing}, {5, "not_found", model.RunPublishing}} {
+		r := newStagedRun(t)
+		if err := r.Barn.RaiseStateVersion(t.Context(), tt.version); err != nil {
+			t.Fatal(err)
+		}
+		r.exit(0, exitSuccess)
+		r.Must(t, lifecycle.CmdCommit, lifecycle.Manifest{Run: "r", Epochs: []uint64{1, 1}})
+		r.place(1)
+		r.exit(1, model.Exit{Reason: "exit", Code: 1, Kind: tt.kind, Block: "out", Message: "the staged files are missing"})
+		if st := r.state(); st.Phase != tt.phase || !strings.Contains(st.Reason, "the staged files are missing") {
+			t.Errorf("%+v: the run is %s: %s", tt, st.Phase, st.Reason)
+		}
+	}
+}
+
 // Only tasks stage a sink that keeps a copy, so a run that was never resized has nothing to remove.
 func TestSmallRunWithACopyEndsAtOnce(t *testing.T) {
 	r := newRunWithSink(t, model.Sink{Block: "out", URI: "s3://b/out.csv", KeepsCopy: true})

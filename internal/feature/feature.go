@@ -66,6 +66,7 @@ const (
 // State version 6.
 const (
 	CheckpointPlans Feature = 6 // a checkpoint references the bundle that wrote it
+	LostStaging     Feature = 6 // a run fails if the staged output of a sink is gone
 	PlanVersion6    Feature = 6 // every control node can read such a plan
 )
 

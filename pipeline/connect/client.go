@@ -223,9 +223,12 @@ func (c *Client) finish(result any) error {
 		return nil
 	}
 	kind := errs.Unavailable
-	if f.Permanent {
+	switch {
+	case f.Lost:
+		kind = errs.NotFound
+	case f.Permanent:
 		kind = errs.Invalid
-	} else if f.Stale {
+	case f.Stale:
 		kind = errs.Conflict
 	}
 	e := errs.E(kind, "", "%s", f.Message).WithField(f.Field)

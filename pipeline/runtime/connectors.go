@@ -197,7 +197,8 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 		}
 		s.log.Warn("publication failed", "sink", b.Name, "error", err)
 		needsCopy := b.KeepsCopy() && parts[0].IsManifest && errs.KindOf(err) == errs.Invalid // The next attempt receives it.
-		if needsCopy || time.Now().After(deadline) {
+		isLost := parts[0].IsManifest && errs.KindOf(err) == errs.NotFound
+		if needsCopy || isLost || time.Now().After(deadline) {
 			return nil, &operator.BlockError{Block: b.Name, Err: err}
 		}
 		for _, p := range parts {

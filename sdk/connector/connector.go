@@ -412,6 +412,9 @@ type Error struct {
 	Permanent bool
 	// Stale is true if the listed splits can no longer be read. The run must start again with a new listing.
 	Stale bool
+	// Lost is true if Stager.Commit can never succeed, because staged data is gone. Such an error is also Permanent. A
+	// cluster fails the run instead of waiting for a user to intervene.
+	Lost bool
 }
 
 // Error implements error.

@@ -73,7 +73,8 @@ type service struct {
 func toFailure(err error) wire.Failure {
 	f := wire.Failure{Message: err.Error(), Correctable: errors.Is(err, ErrCorrectable)}
 	if e, ok := errors.AsType[*Error](err); ok {
-		f.Hint, f.Field, f.Permanent, f.Stale = e.Hint, e.Field, e.Permanent, e.Stale
+		f.Hint, f.Field = e.Hint, e.Field
+		f.Permanent, f.Stale, f.Lost = e.Permanent, e.Stale, e.Lost
 	}
 	return f
 }

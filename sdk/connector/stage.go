@@ -26,7 +26,8 @@ type Stager interface {
 	// not retain their data. A permanent error fails the run before it commits.
 	Stage(ctx context.Context, e Endpoint, id string, chunks []Chunk) ([]Receipt, error)
 	// Commit publishes the chunks that have these receipts, and discards all others that were staged under id. The
-	// receipts may be empty. Like Publish, it is retried until it returns nil, and a repeated call adds nothing.
+	// receipts may be empty. Like Publish, it is retried until it returns nil or an Error with Lost, and a
+	// repeated call adds nothing.
 	// The receipts of a table are in the order of their rows, unless Staging.IgnoresOrder is set.
 	Commit(ctx context.Context, e Endpoint, id string, receipts []Receipt) error
 	// Abort discards everything that was staged under id. It is never called while a Commit may still take effect.

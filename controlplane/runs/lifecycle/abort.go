@@ -171,6 +171,8 @@ func (a *runAttempts) advanceRun() error {
 	switch {
 	case a.st.Abort != nil:
 		return a.advanceAbort()
+	case a.st.Phase == model.RunPublishing && slices.ContainsFunc(a.st.Regions, hasFailed):
+		return a.failPublishing()
 	case slices.ContainsFunc(a.st.Regions, func(r model.RegionState) bool { return r.Phase != model.RegionDone }):
 		return nil
 	case a.st.Phase == model.RunPublishing:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 )
 
@@ -26,6 +27,35 @@ func (h Hooks) retryPublish(tx *barn.Tx, m barn.Meta, p Publication) (none, erro
 		}
 	}
 	return none{}, barn.Put(tx, model.StatePrefix+p.Run, st)
+}
+
+// hasLostStaging reports whether a publisher has found its sink's staged files gone, and the cluster has no copy.
+func (a *runAttempts) hasLostStaging(cause *model.Exit) (bool, error) {
+	if a.st.Phase != model.RunPublishing || cause.Kind != errs.NotFound.String() || !a.tx.Has(feature.LostStaging) {
+		return false, nil
+	}
+	spec, err := a.tables.Spec(a.tx, a.run)
+	if err != nil {
+		return false, err
+	}
+	return spec.IsStaged(cause.Block), nil
+}
+
+func hasFailed(r model.RegionState) bool { return r.Phase == model.RegionFailed }
+
+// failPublishing ends a run that has lost the rows of a sink. It lets the other publishers finish first, because
+// stopping them could leave their sinks half written.
+func (a *runAttempts) failPublishing() error {
+	failed := a.st.Regions[slices.IndexFunc(a.st.Regions, hasFailed)]
+	reason := "not published: " + failed.LastReason
+	if slices.ContainsFunc(a.st.Regions, func(r model.RegionState) bool { return !r.HasEnded() }) {
+		a.st.Reason = reason
+		return nil
+	}
+	if err := a.noteUnpublished(); err != nil {
+		return err
+	}
+	return a.finishRun(model.RunFailed, reason, "run the pipeline again; its other sinks, if any, already have their rows")
 }
 
 // maxOutageRetries is how many times a batch run tries a source or sink that is unavailable again. The backoffs after

@@ -394,6 +394,12 @@ func (a *runAttempts) retryOrFail(region int, all []model.NamedSlice) error {
 		if relisted, err = a.relistIfStale(c, r.Retries); err != nil {
 			return err
 		}
+		if lost, err := a.hasLostStaging(c.Exit); err != nil {
+			return err
+		} else if lost {
+			r.Phase = model.RegionFailed
+			return a.advanceRun()
+		}
 		if a.st.Phase == model.RunPublishing && classifyExit(c.Exit) == exitPermanent {
 			if err := a.publishFromCopy(c.Name); err != nil {
 				return err

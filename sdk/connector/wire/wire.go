@@ -125,6 +125,7 @@ type Failure struct {
 	Field     string `json:"field,omitempty"`
 	Permanent bool   `json:"permanent,omitempty"`
 	Stale     bool   `json:"stale,omitempty"`
+	Lost      bool   `json:"lost,omitempty"`
 	// Correctable is true for a result of connector.Correctable.
 	Correctable bool `json:"correctable,omitempty"`
 }
