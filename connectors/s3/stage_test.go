@@ -284,24 +284,9 @@ func (s *stagedTrials) compare(t *testing.T, local, remote string, reported int6
 func TestRepeatedAndLostCommits(t *testing.T) {
 	isolateEnv(t)
 	b := newBucket(t, startServer(t), "commits")
-	e := b.endpoint("out/{#}.csv", true)
-	stage := func(id string, numbers ...int) []connector.Receipt {
-		t.Helper()
-		var chunks []connector.Chunk
-		for _, n := range numbers {
-			chunks = append(chunks, connector.Chunk{URI: fmt.Sprintf("s3://commits/out/%010d.csv", n), Number: 1, Data: []byte(id)})
-		}
-		receipts, err := b.Stage(t.Context(), e, id, chunks)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i, c := range chunks {
-			receipts[i].URI, receipts[i].Number = c.URI, c.Number
-		}
-		return receipts
-	}
+	e := b.endpoint(numberedKey, true)
 	b.put(t, map[string]string{"out/notes.csv": "kept", "out/0000000007.csv.bak": "kept"})
-	first, second, lost := stage("first", 0, 1), stage("second", 0, 1, 2), stage("lost", 5)
+	first, second, lost := b.stageNumbers(t, "first", 0, 1), b.stageNumbers(t, "second", 0, 1, 2), b.stageNumbers(t, "lost", 5)
 	for _, commit := range []struct {
 		id       string
 		receipts []connector.Receipt

@@ -38,7 +38,7 @@ func Explain(err error, format string, args ...any) error {
 	}
 	operation := fmt.Sprintf(format, args...)
 	if e, ok := errors.AsType[*connector.Error](err); ok {
-		return &connector.Error{Err: fmt.Errorf("%s: %w", operation, e.Err), Hint: e.Hint, Field: e.Field, Permanent: e.Permanent}
+		return &connector.Error{Err: fmt.Errorf("%s: %w", operation, e.Err), Hint: e.Hint, Field: e.Field, Permanent: e.Permanent, Lost: e.Lost}
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", operation, e), Hint: "check that the server is running and that the endpoint is correct"}
