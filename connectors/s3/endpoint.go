@@ -78,7 +78,7 @@ func (s *store) Plan(e connector.Endpoint) (connector.Facts, error) {
 	}
 	facts := connector.Facts{Hosts: hosts, Audience: p.Audience(), Once: e.Sink, Files: e.Sink, Options: p.Options(), Namespace: "s3://" + p.bucket, Name: p.key}
 	if e.Sink {
-		facts.Staging = &staging
+		facts.Staging = stagingAt(hosts[0])
 	}
 	return facts, nil
 }

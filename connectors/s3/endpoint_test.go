@@ -132,3 +132,13 @@ func TestEgress(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyR2GetsEqualParts(t *testing.T) {
+	isolateEnv(t)
+	for endpoint, want := range map[string]bool{"": false, "https://s3.example.org": false, "https://account.eu.r2.cloudflarestorage.com": true} {
+		facts, err := new(store).Plan(connector.Endpoint{URI: "s3://b/out.csv", Sink: true, Options: map[string]string{"endpoint": endpoint, "region": "auto"}})
+		if err != nil || facts.Staging.EqualChunks != want {
+			t.Errorf("%q: staging = %+v, %v; want EqualChunks=%t", endpoint, facts.Staging, err, want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -20,8 +21,12 @@ import (
 
 var _ connector.Stager = (*store)(nil)
 
-// staging leaves the highest part numbers for ownership marks.
-var staging = connector.Staging{MaxChunks: maxParts - markNumbers, MinChunkBytes: 5 << 20}
+// stagingAt returns the chunks that a server accepts. They leave the highest part numbers for ownership marks.
+// Cloudflare R2 completes an upload only if all parts but the last have one size.
+func stagingAt(address string) *connector.Staging {
+	isR2 := strings.Contains(strings.ToLower(address), ".r2.cloudflarestorage.com:")
+	return &connector.Staging{MaxChunks: maxParts - markNumbers, MinChunkBytes: 5 << 20, EqualChunks: isR2}
+}
 
 // stagedPart is the Detail of a receipt.
 type stagedPart struct {

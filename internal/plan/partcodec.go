@@ -368,6 +368,9 @@ func (f *partCodec) staging(s *Staging) {
 	f.bool(&s.PrefersPublish)
 	f.bool(&s.IgnoresOrder)
 	f.bool(&s.KeepsCopy)
+	if f.version >= 6 {
+		f.bool(&s.EqualChunks)
+	}
 }
 
 func (f *partCodec) step(s *Step) {

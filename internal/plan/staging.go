@@ -13,6 +13,7 @@ type Staging struct {
 	MinChunkBytes  int64 `json:"min_chunk_bytes,omitempty"`
 	PrefersPublish bool  `json:"prefers_publish,omitempty"`
 	IgnoresOrder   bool  `json:"ignores_order,omitempty"`
+	EqualChunks    bool  `json:"equal_chunks,omitempty"` // from version 6 on
 
 	// KeepsCopy means that the part holds the rows, as if the sink were not staged. Only a run of tasks stages them too,
 	// and writes the manifest to ManifestOutput. If that is missing or empty, the sink is published from the copy.

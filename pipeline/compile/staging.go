@@ -17,7 +17,7 @@ func (s *scenario) planStaging(b *graph.Block, facts *connector.Facts) {
 		return
 	}
 	b.Connector.Staging = &plan.Staging{
-		MaxChunks: facts.Staging.MaxChunks, MinChunkBytes: facts.Staging.MinChunkBytes,
+		MaxChunks: facts.Staging.MaxChunks, MinChunkBytes: facts.Staging.MinChunkBytes, EqualChunks: facts.Staging.EqualChunks,
 		PrefersPublish: facts.Staging.PrefersPublish, IgnoresOrder: facts.Staging.IgnoresOrder,
 	}
 }

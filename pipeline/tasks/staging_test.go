@@ -40,10 +40,20 @@ type strictStore struct {
 	// refusesAfter is the number of calls of Stage that succeed, or 0 for all.
 	refusesAfter int
 	ignoresOrder bool
+	equalChunks  bool
 
 	mu      sync.Mutex
 	uploads []map[int][]byte
 	calls   int
+}
+
+func (s *strictStore) staging() plan.Staging {
+	staging := tinyChunks
+	staging.IgnoresOrder, staging.EqualChunks = s.ignoresOrder, s.equalChunks
+	if s.equalChunks {
+		staging.MaxChunks = 500
+	}
+	return staging
 }
 
 func (*strictStore) Check(context.Context, *plan.Block, string) error { return nil }
@@ -65,7 +75,7 @@ func (s *strictStore) Stage(_ context.Context, _ *plan.Block, _, _ string, chunk
 			c.Upload = started[c.URI]
 		}
 		upload := s.upload(c.Upload)
-		if old, ok := upload[c.Number]; ok && !bytes.Equal(old, c.Data) || c.Number > tinyChunks.MaxChunks {
+		if old, ok := upload[c.Number]; ok && !bytes.Equal(old, c.Data) || c.Number > s.staging().MaxChunks {
 			s.t.Errorf("chunk %d of %s is beyond the limit, or has been staged with other data", c.Number, c.URI)
 		}
 		upload[c.Number] = slices.Clone(c.Data)
@@ -107,6 +117,9 @@ func (s *strictStore) Publish(ctx context.Context, b *plan.Block, _, _ string, p
 			if r.Number != i+1 || r.Upload != receipts[0].Upload || i < len(receipts)-1 && int64(len(data)) < tinyChunks.MinChunkBytes {
 				return nil, fmt.Errorf("chunk %d of %s has %d bytes and the receipt %+v", i+1, uri, len(data), r)
 			}
+			if s.equalChunks && int64(len(data)) > tinyChunks.MinChunkBytes {
+				return nil, fmt.Errorf("chunk %d of %s has %d bytes, which is more than the others", i+1, uri, len(data))
+			}
 			content = append(content, data...)
 		}
 		writeFile(s.t, s.dir, strings.TrimPrefix(uri, "store://"), string(content))
@@ -127,8 +140,7 @@ func (s *strictStore) run(p *plan.Plan, dir string, program engine.Program, c *t
 	s.t.Helper()
 	for i := range p.Blocks {
 		if b := &p.Blocks[i]; b.Kind == plan.KindSink {
-			staging := tinyChunks
-			staging.IgnoresOrder = s.ignoresOrder
+			staging := s.staging()
 			staging.KeepsCopy = keepsCopy && !strings.Contains(b.URI, "NUMBER")
 			b.URI, b.Connector = strings.NewReplacer("file://", "store://", "NUMBER", plan.FileNumber).Replace(b.URI), &plan.ConnectorInfo{Staging: &staging}
 		}
@@ -186,6 +198,22 @@ func TestStagedSinks(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestStagedSinksWithEqualChunks(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	dir := writeData(t)
+	for _, name := range []string{"all.csv", "all.parquet"} {
+		dsl := orders + "\n\n" + `@sink("file://written/` + name + `", name="out")` + "\n\n" + `@dlq("file://out/rejected.jsonl")`
+		if r := run(t, compileIn(t, dir, dsl), dir, stock.Program(), nil, 0); r.err != nil {
+			t.Fatal(r.err)
+		}
+		store := &strictStore{t: t, dir: t.TempDir(), equalChunks: true}
+		store.run(compileIn(t, dir, dsl), dir, stock.Program(), &taskstest.Cluster{Workers: 3, TaskBytes: 32 << 10}, false)
+		if got, want := rowsOf(t, store.dir, "written/"+name), rowsOf(t, dir, "written/"+name); got != want {
+			t.Errorf("%s has %d bytes of rows, which differ from the %d of the plain sink", name, len(got), len(want))
+		}
 	}
 }
 

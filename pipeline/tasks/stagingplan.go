@@ -22,7 +22,8 @@ func (c *Coordinator) planWrites(sink *stagedSink) (whole, large []task) {
 		if size == 0 {
 			continue
 		}
-		if size > c.cfg.TaskBytes && sink.HasSegments {
+		// Chunks that are made of segments differ in size.
+		if size > c.cfg.TaskBytes && sink.HasSegments && !sink.Plan.Connector.Staging.EqualChunks {
 			large = append(large, c.encodeTasks(sink, records, bucket)...)
 			continue
 		}

@@ -41,6 +41,9 @@ type Staging struct {
 	MaxChunks int `json:"max_chunks"`
 	// MinChunkBytes is the smallest size of a chunk other than the last of its file.
 	MinChunkBytes int64 `json:"min_chunk_bytes,omitempty"`
+	// EqualChunks means that every chunk but the last of its file has exactly MinChunkBytes, and the last has no more.
+	// One task then writes all chunks of a file.
+	EqualChunks bool `json:"equal_chunks,omitempty"`
 	// PrefersPublish means that staging is slower than Publish unless several nodes share it. A local run then uses Publish.
 	PrefersPublish bool `json:"prefers_publish,omitempty"`
 	// IgnoresOrder means that the sink is a table whose content does not depend on the order of its rows.

@@ -192,7 +192,10 @@ func (c *chunkCutter) Write(p []byte) (int, error) {
 	}
 	limits := c.to.sink.Block.Connector.Staging
 	for rest := p; len(rest) > 0; {
-		full := int(max(limits.MinChunkBytes, 1) << (c.chunks * chunkSizeSteps / limits.MaxChunks))
+		full := int(max(limits.MinChunkBytes, 1))
+		if !limits.EqualChunks {
+			full <<= c.chunks * chunkSizeSteps / limits.MaxChunks
+		}
 		if len(c.buf) == full {
 			if err := c.cut(); err != nil {
 				return 0, err
