@@ -10,6 +10,8 @@ package bucket
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/hex"
 	"encoding/xml"
 	"errors"
 	"io"
@@ -94,9 +96,19 @@ func (b *Bucket) FitsSinglePut(size int64) bool {
 	return size <= 5<<30
 }
 
+// checksumHeader repeats the signed hash, which Amazon does not count as the checksum that Object Lock requires.
+const checksumHeader = "X-Amz-Checksum-Sha256"
+
 // SignPut returns the request for Client.Put. The object's size must satisfy FitsSinglePut.
 func (b *Bucket) SignPut(ctx context.Context, o Object) (Request, error) {
 	header := http.Header{hashHeader: {o.SHA256}}
+	if o.SHA256 != Unsigned {
+		sum, err := hex.DecodeString(o.SHA256)
+		if err != nil {
+			return Request{}, errs.E(errs.Invalid, "sign an upload", "%q is not a SHA-256: %w", o.SHA256, err)
+		}
+		header.Set(checksumHeader, base64.StdEncoding.EncodeToString(sum))
+	}
 	if o.Writer != "" {
 		header.Set(writerHeader, o.Writer)
 	}

@@ -35,7 +35,11 @@ func objectOf(data []byte) Object {
 }
 
 func TestOnlyTheRightContentIsStored(t *testing.T) {
-	b, _ := start(t)
+	b, server := start(t)
+	b.Endpoint = server.Proxy(t, "127.0.0.1", servers.ObjectLock)
+	if err := b.Probe(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	for name, size := range map[string]int{"one request": 1000, "in parts": 2*minPart + 1} {
 		t.Run(name, func(t *testing.T) {
 			data := bytes.Repeat([]byte("0123456"), size)[:size]

@@ -51,7 +51,7 @@ func (f errorBody) toError(resp *http.Response) error {
 	switch status := resp.StatusCode; {
 	case status == http.StatusInsufficientStorage || strings.Contains(f.Code, "Quota") || strings.Contains(f.Code, "StorageFull"):
 		return newError(errs.Exhausted, "the store is full", "free up space in the store or raise the bucket's quota; `runink delete` removes the files of old runs")
-	case f.Code == "XAmzContentSHA256Mismatch":
+	case f.Code == "XAmzContentSHA256Mismatch" || f.Code == "BadDigest" || f.Code == "XAmzContentChecksumMismatch": // the last is MinIO's
 		return newError(errs.Corrupt, "the content does not match its digest", "nothing was stored; upload the file again")
 	case f.Code == "RequestTimeTooSkewed":
 		return newError(errs.Unavailable, "the store rejected the request's timestamp", "synchronize the clocks of the control nodes and the store")

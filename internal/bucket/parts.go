@@ -3,7 +3,9 @@ package bucket
 import (
 	"bytes"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/xml"
 	"errors"
@@ -48,10 +50,14 @@ func (b *Bucket) putParts(ctx context.Context, o Object, content io.Reader) (err
 		}
 	}()
 	var parts []part
-	partSize := max(minPart, (o.Size+maxParts-1)/maxParts, min(o.Size/2, 256<<20))
-	for remaining := o.Size; remaining > 0; remaining -= partSize {
-		n, size := len(parts)+1, min(remaining, partSize)
-		resp, err := b.send(ctx, http.MethodPut, upload+"&partNumber="+strconv.Itoa(n), io.LimitReader(content, size), size, Unsigned)
+	// A part is held in memory, because its checksum precedes it.
+	buffer := make([]byte, max(minPart, (o.Size+maxParts-1)/maxParts, min(o.Size/2, 32<<20)))
+	for remaining := o.Size; remaining > 0; remaining -= int64(len(buffer)) {
+		n, data := len(parts)+1, buffer[:min(remaining, int64(len(buffer)))]
+		if _, err := io.ReadFull(content, data); err != nil {
+			return err
+		}
+		resp, err := b.send(ctx, http.MethodPut, upload+"&partNumber="+strconv.Itoa(n), data)
 		if err != nil {
 			return err
 		}
@@ -71,7 +77,7 @@ func (b *Bucket) complete(ctx context.Context, upload string, parts []part) erro
 	if err != nil {
 		return errs.E(errs.Internal, "list the parts of an object", "%w", err)
 	}
-	resp, err := b.send(ctx, http.MethodPost, upload, bytes.NewReader(list), int64(len(list)), hashOf(list))
+	resp, err := b.send(ctx, http.MethodPost, upload, list)
 	if err != nil {
 		return err
 	}
@@ -93,12 +99,15 @@ func (b *Bucket) abort(ctx context.Context, upload string) error {
 	return resp.Body.Close()
 }
 
-func (b *Bucket) send(ctx context.Context, method, address string, content io.Reader, size int64, hash string) (*http.Response, error) {
-	req, err := b.sign(ctx, method, address, size, http.Header{hashHeader: {hash}})
+// send includes a Content-MD5, without which Amazon rejects a part if Object Lock applies.
+func (b *Bucket) send(ctx context.Context, method, address string, data []byte) (*http.Response, error) {
+	size, sum := int64(len(data)), md5.Sum(data)
+	header := http.Header{hashHeader: {hashOf(data)}, "Content-Md5": {base64.StdEncoding.EncodeToString(sum[:])}}
+	req, err := b.sign(ctx, method, address, size, header)
 	if err != nil {
 		return nil, err
 	}
-	return b.Client.do(ctx, method, req, content, size, 0)
+	return b.Client.do(ctx, method, req, bytes.NewReader(data), size, 0)
 }
 
 func hashOf(data []byte) string {

@@ -42,6 +42,20 @@ func DiskFull(w http.ResponseWriter, r *http.Request) (answered bool) {
 	return true
 }
 
+// ObjectLock rejects uploads without a checksum, as Amazon does in a bucket with default retention. Pass it to Proxy.
+func ObjectLock(w http.ResponseWriter, r *http.Request) (answered bool) {
+	if r.Method != http.MethodPut {
+		return false
+	}
+	for name := range r.Header {
+		if name == "Content-Md5" || strings.HasPrefix(name, "X-Amz-Checksum-") {
+			return false
+		}
+	}
+	http.Error(w, "<Error><Code>InvalidRequest</Code><Message>A checksum is required with Object Lock</Message></Error>", http.StatusBadRequest)
+	return true
+}
+
 // OrderByStart returns a function for Proxy that orders the writes of a key as Amazon does in a bucket with versions.
 // If the key was written or deleted after an upload started, its completion succeeds but changes nothing. See
 // "Concurrent multipart upload operations" in the S3 user guide. It works only with versitygw.
