@@ -1,18 +1,9 @@
 package postgres
 
-import (
-	"os/exec"
-	"testing"
-
-	"github.com/runink/runink/tools/servers"
-)
+import "testing"
 
 func TestSlotSurvivesFailover(t *testing.T) {
-	if _, err := exec.LookPath("micromamba"); err != nil {
-		t.Skip("micromamba is required to install PostgreSQL 18 from conda-forge")
-	}
-	isolateEnv(t)
-	primary := newSchema(t, servers.StartNewestPostgres(t), "shop")
+	primary := newSchema(t, startNewest(t), "shop")
 	s := primary.pipelineEnv(t)
 	s.exec(t, "SET search_path = shop; CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE c (LIKE t INCLUDING ALL); INSERT INTO t VALUES (1)")
 	s.exec(t, "SELECT pg_create_physical_replication_slot('standby', true)")

@@ -18,7 +18,9 @@ type slotPublication struct {
 	version uint32 // see position.Publication; 0 if there is no publication
 	// complete is true if it omits no change of its tables, and reports changes by partition.
 	complete bool
-	members  map[uint32]uint32 // leafState.Membership by table; empty unless complete
+	// omitsGenerated is true if the server could publish stored generated columns, but does not.
+	omitsGenerated bool
+	members        map[uint32]uint32 // leafState.Membership by table; empty unless complete
 }
 
 func (s slot) readPublication(ctx context.Context, c *pgx.Conn) (p slotPublication, err error) {
@@ -26,8 +28,9 @@ func (s slot) readPublication(ctx context.Context, c *pgx.Conn) (p slotPublicati
 	// those catalog columns.
 	err = c.QueryRow(ctx, `SELECT xmin::text::bigint, pubinsert AND pubupdate AND pubdelete AND pubtruncate AND NOT pubviaroot AND NOT puballtables
 			AND NOT EXISTS (SELECT FROM pg_publication_rel r WHERE prpubid = p.oid AND coalesce(to_jsonb(r) ->> 'prqual', to_jsonb(r) ->> 'prattrs') IS NOT NULL),
+			to_jsonb(p) ->> 'pubgencols' IS NOT DISTINCT FROM 'n',
 			(SELECT json_object_agg(prrelid::bigint, oid::bigint) FROM pg_publication_rel WHERE prpubid = p.oid)
-		FROM pg_publication p WHERE pubname = $1`, string(s)).Scan(&p.version, &p.complete, &p.members)
+		FROM pg_publication p WHERE pubname = $1`, string(s)).Scan(&p.version, &p.complete, &p.omitsGenerated, &p.members)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return p, nil
 	}
@@ -71,8 +74,8 @@ func (f *cdcReader) publishTables(ctx context.Context) error {
 		if tables != "" {
 			statement += " FOR TABLE " + tables
 		}
-		if majorVersion(f.conn.PgConn()) >= 18 { // These servers refuse updates if the replica identity has an unpublished column.
-			statement += " WITH (publish_generated_columns = stored)"
+		if majorVersion(f.conn.PgConn()) >= generatedColumnsVersion {
+			statement += " WITH " + publishGenerated
 		}
 		if f.publication.version != 0 {
 			statement, f.pos.Publication = "DROP PUBLICATION "+name+"; "+statement, 0
@@ -85,12 +88,17 @@ func (f *cdcReader) publishTables(ctx context.Context) error {
 	return err
 }
 
+// reads reports whether a source has started to read a table or partition.
+func (f *cdcReader) reads(oid uint32) bool {
+	return slices.ContainsFunc(f.captures, func(c *capture) bool { return c.state != nil && (c.state.OID == oid || c.state.Leaves[oid] != nil) })
+}
+
 // warnOfUnusedTables names the published tables that no source reads. They are not removed, because --rollback may
 // return to a version of the pipeline that needs their changes.
 func (f *cdcReader) warnOfUnusedTables(ctx context.Context) error {
 	var unused []int64
 	for oid := range f.publication.members {
-		if !slices.ContainsFunc(f.captures, func(c *capture) bool { return c.state.OID == oid || c.state.Leaves[oid] != nil }) {
+		if !f.reads(oid) {
 			unused = append(unused, int64(oid))
 		}
 	}

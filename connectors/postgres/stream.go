@@ -136,6 +136,14 @@ func (f *cdcReader) connect(ctx context.Context, replication bool) (*pgx.Conn, e
 }
 
 func (f *cdcReader) run(ctx context.Context) error {
+	// The application's writes come first, because the slot may be unusable too after an upgrade of the server. Without
+	// the privilege, the run fails only if a table is blocked.
+	if err := f.publishGeneratedColumns(ctx); err != nil && !hasCode(err, insufficientPrivilege) {
+		return err
+	}
+	if err := f.unblockWrites(ctx); err != nil {
+		return err
+	}
 	state, err := f.pos.Slot.awaitIdle(ctx, f.conn)
 	if err == nil && f.pos.lsn != 0 {
 		err = f.pos.Slot.check(state, f.pos.lsn)

@@ -21,7 +21,7 @@ import (
 // checkInterval is how often the catalog is checked. It is also checked when the server describes a table again.
 const checkInterval = 2 * time.Second
 
-// checkCatalog runs compareCatalog in a transaction of its own. It does nothing while a snapshot is open.
+// checkCatalog runs compareCatalog in a transaction of its own, and then unblockWrites. It does nothing while a snapshot is open.
 func (f *cdcReader) checkCatalog(ctx context.Context) error {
 	if f.snapshot != nil {
 		return nil
@@ -34,7 +34,10 @@ func (f *cdcReader) checkCatalog(ctx context.Context) error {
 	}
 	err := f.compareCatalog(ctx)
 	_, endErr := f.conn.Exec(ctx, "ROLLBACK")
-	return cmp.Or(err, endErr)
+	if endErr != nil {
+		return cmp.Or(err, endErr)
+	}
+	return cmp.Or(f.unblockWrites(ctx), err)
 }
 
 // compareCatalog schedules snapshots of the rows that may have changed unlogged, or fails if a source cannot take
