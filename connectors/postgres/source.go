@@ -122,13 +122,20 @@ func (p *parsedEndpoint) beginRead(ctx context.Context, c *pgx.Conn) (relation, 
 	}
 }
 
+// disableTimeouts returns a statement that sets timeouts to 0, and skips those that the server's version lacks. If
+// isLocal is true, it affects only the current transaction.
+func disableTimeouts(isLocal bool, names ...string) string {
+	return fmt.Sprintf("SELECT set_config(name, '0', %t) FROM unnest('{%s}'::text[]) AS name WHERE current_setting(name, true) IS NOT NULL",
+		isLocal, strings.Join(names, ","))
+}
+
 func (d *database) list(ctx context.Context, c *pgx.Conn, p *parsedEndpoint) ([]connector.Split, error) {
 	from, err := p.beginRead(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	// The server may be configured to terminate idle transactions.
-	if _, err := c.Exec(ctx, `SET LOCAL idle_in_transaction_session_timeout = 0`); err != nil {
+	// This transaction is idle for as long as the run reads its snapshot.
+	if _, err := c.Exec(ctx, disableTimeouts(true, "transaction_timeout", "idle_in_transaction_session_timeout")); err != nil {
 		return nil, err
 	}
 	var v splitVersion

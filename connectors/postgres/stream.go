@@ -120,8 +120,8 @@ func (d *database) newCDCReader(e connector.Endpoint, feed *connector.Feed) (_ *
 // turns row_security off, because the server would apply row security policies to the snapshot but not to the
 // changes. With row_security off, the server returns an error instead of filtering rows. Compiling
 // the catalog queries would take far longer than running them.
-var cdcSettings = strings.ReplaceAll(readSettings, "SET LOCAL", "SET") +
-	"; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET row_security = off; SET jit = off"
+var cdcSettings = strings.ReplaceAll(readSettings, "SET LOCAL", "SET") + "; SET row_security = off; SET jit = off; " +
+	disableTimeouts(false, "statement_timeout", "lock_timeout", "transaction_timeout", "idle_in_transaction_session_timeout", "idle_session_timeout")
 
 func (f *cdcReader) connect(ctx context.Context, replication bool) (*pgx.Conn, error) {
 	c, err := f.database.connectWatched(ctx, &f.captures[0].endpoint, f.captures[0].Auth, replication)
