@@ -23,8 +23,8 @@ type database struct {
 	// snapshotChunk is the number of bytes between two positions in the first snapshot of change data capture.
 	snapshotChunk int
 	limits        sqldb.Limits
-	// watchdogInterval overrides the constant of the same name if it is not 0.
-	watchdogInterval time.Duration
+	// These override the constants of the same names if they are not 0.
+	watchdogInterval, takeoverDelay time.Duration
 
 	mu sync.Mutex
 	// snapshot is the connection that holds the splits' snapshot in an open transaction. It stays open until the

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -49,12 +48,9 @@ func (l ledger) ensure(ctx context.Context, c *pgx.Conn, t *table) error {
 	return err
 }
 
-// findPublication looks up a publication in the ledger, and returns its rejected rows. It first takes an advisory
-// lock, which serializes publishers of the same publication. The lock is held until the transaction ends.
+// findPublication looks up a publication in the ledger, and returns its rejected rows. The transaction must hold
+// the publication's lock.
 func findPublication(ctx context.Context, c *pgx.Conn, t *table, p *connector.Publication) (rejected []connector.Refused, done bool, err error) {
-	if _, err := c.Exec(ctx, "SELECT pg_advisory_xact_lock(hashtextextended($1, 0))", cmp.Or(p.Series, p.ID)); err != nil {
-		return nil, false, err
-	}
 	name := quote(t.schema, ledgerOf(p).tableName)
 	if p.Series == "" {
 		err = c.QueryRow(ctx, "SELECT coalesce(refused, '[]') FROM "+name+" WHERE id = $1", p.ID).Scan(&rejected)

@@ -124,7 +124,7 @@ func TestPostgresServer(t *testing.T) {
 		"sieve": testRejectedRows, "sieve_order": testForwardReferences, "sieve_many": testTooManyRejectedRows, "sieve_killed": testRejectedRowsKilled, "local": testLocal, "failing_run": testFailingRun, "read_on": testReadAfterSample, "known_types": testKnownTypes,
 		"late_rows": testLateRows, "standby": testStandby, "declared": testDeclaredTypes, "cascade": testCascade, "identity": testIdentity, "private": testMutualTLS,
 		"series": testSeries, "series_killed": testSeriesKilled, "at_least_once": testAtLeastOnce, "deletes": testDeletes, "relations": testRelations,
-		"divided": testDivided, "overwrite": testOverwrite, "read_range": testReadRange, "params": testParams, "estimates": testEstimates,
+		"divided": testDivided, "overwrite": testOverwrite, "read_range": testReadRange, "params": testParams, "estimates": testEstimates, "hung": testHungPublisher,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newSchema(t, server, name)) })
 	}
@@ -509,6 +509,7 @@ func testMutualTLS(t *testing.T, s *schema) {
 // A publisher that was presumed dead and its replacement together write the rows exactly once.
 func testConcurrentPublishers(t *testing.T, s *schema) {
 	s.exec(t, "CREATE TABLE together.t (n int)")
+	s.takeoverDelay = time.Hour
 	e := s.sink([]connector.Column{{Name: "n"}})
 	for range 20 { // repeat, because the race is rarely hit
 		s.exec(t, "DROP TABLE IF EXISTS together.runink_published; TRUNCATE together.t")

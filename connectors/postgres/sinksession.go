@@ -1,10 +1,12 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -16,6 +18,8 @@ type sinkSession struct {
 	conn    *pgx.Conn
 	group   string             // see parsedEndpoint.sinkGroup
 	writers map[string]*writer // by block
+
+	takeoverDelay time.Duration
 }
 
 // newSession connects to a sink's database. The caller must close the connection.
@@ -24,7 +28,7 @@ func (d *database) newSession(ctx context.Context, e connector.Endpoint) (*sinkS
 	if err != nil {
 		return nil, err
 	}
-	s := &sinkSession{group: endpoint.sinkGroup(), writers: map[string]*writer{}}
+	s := &sinkSession{group: endpoint.sinkGroup(), writers: map[string]*writer{}, takeoverDelay: cmp.Or(d.takeoverDelay, takeoverDelay)}
 	if e.Follow {
 		s.conn, err = d.connectWatched(context.WithoutCancel(ctx), &endpoint, e.Auth, false) // The connection is reused for the next publication.
 	} else {
@@ -50,12 +54,17 @@ func (s *sinkSession) writerFor(ctx context.Context, e connector.Endpoint, p *co
 
 // beginWriting starts a transaction in which values parse the same way regardless of the server's configuration. Its
 // keepalive settings let the server detect a dead client machine within a minute. Until then, the dead client's
-// transaction blocks the next publisher.
+// transaction blocks other writers of the table.
 const beginWriting = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL TimeZone = 'UTC'; SET LOCAL DateStyle = 'ISO'; SET LOCAL IntervalStyle = 'postgres';
 	SET LOCAL tcp_keepalives_idle = 30; SET LOCAL tcp_keepalives_interval = 10; SET LOCAL tcp_keepalives_count = 3`
 
 // begin opens the transaction for a group of publications.
 func (s *sinkSession) begin(ctx context.Context, group []connector.SinkPublication) (writes []*tableWrite, err error) {
+	if len(s.writers) == 0 { // An earlier publisher's locks could keep this one from inspecting the tables.
+		if err := s.lockPublications(ctx, group); err != nil {
+			return nil, err
+		}
+	}
 	for _, member := range group {
 		w, err := s.writerFor(ctx, member.Endpoint, &member.Publication)
 		if err != nil {
@@ -65,6 +74,9 @@ func (s *sinkSession) begin(ctx context.Context, group []connector.SinkPublicati
 	}
 	if _, err := s.conn.Exec(ctx, beginWriting); err != nil {
 		return nil, explainWrites(err, writes)
+	}
+	if err := s.lockPublications(ctx, group); err != nil {
+		return nil, err
 	}
 	return writes, eachWrite(writes, func(w *tableWrite) error { return w.checkUnaltered(ctx) })
 }
