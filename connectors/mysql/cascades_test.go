@@ -10,6 +10,8 @@ import (
 
 	"github.com/runink/runink/pipeline/local"
 	"github.com/runink/runink/tools/connectortest"
+	"github.com/runink/runink/tools/testenv"
+	"github.com/runink/runink/tools/wait"
 )
 
 // Random statements change a chain of tables. Only the last is followed, and it is never read again.
@@ -72,6 +74,33 @@ func testRandomCascades(t *testing.T, s *testDB) {
 		f.wantSnapshots(1)
 		f.stream.Close()
 	}
+}
+
+// The primary leaves cascades to InnoDB, as servers before MySQL 9.6 do. Its replica then does the same, whatever its
+// own setting is.
+func TestCascadesOnReplica(t *testing.T) {
+	testenv.Needs(t, testenv.Time)
+	primary := startLoggingServer(t, 1, "--loose-innodb-native-foreign-keys=ON").fresh(t)
+	primary.resetLog(t)
+	replica := primary.startReplica(t)
+	replicate := func(statements ...string) {
+		t.Helper()
+		primary.exec(t, statements...)
+		wait.For(t.Context(), t, "the replica", func() error { return errUnlessEqual(replica.gtids(t), primary.gtids(t)) })
+	}
+	replicate("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE t (id int PRIMARY KEY, p int, FOREIGN KEY (p) REFERENCES a (id) ON DELETE CASCADE)",
+		"INSERT INTO a VALUES (1), (2), (3), (4)", "INSERT INTO t VALUES (1, 1), (2, 1), (3, 2), (4, 3), (5, 4)")
+	f := replica.follow(t, "t id")
+	defer f.stream.Close()
+	f.verify()
+	replicate("DELETE FROM a WHERE id = 1")
+	f.verify()
+	snapshots := f.snapshots
+	replicate("DELETE FROM a WHERE id = 2")
+	f.verify()
+	replica.exec(t, "DELETE FROM a WHERE id = 3") // as after its promotion
+	f.verify()
+	f.wantSnapshots(snapshots)
 }
 
 // The server finds a child by a collation that the connector cannot imitate.

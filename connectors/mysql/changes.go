@@ -58,6 +58,7 @@ func (r *cdcReader) gapIn(e *replication.RowsEvent, name tableName, t *followedT
 	}
 	for _, c := range t.Cascades {
 		if r.fires(e, name, &c) && !r.canApply(t, &c, e) {
+			t.hasUnloggedCascades = true
 			return c.cause()
 		}
 	}
@@ -66,7 +67,14 @@ func (r *cdcReader) gapIn(e *replication.RowsEvent, name tableName, t *followedT
 
 // fires reports whether an event of the named table may have changed rows through c without logging them.
 func (r *cdcReader) fires(e *replication.RowsEvent, name tableName, c *cascade) bool {
-	return c.Parent == name && !r.server.logsCascades() && c.firedBy(e)
+	return c.Parent == name && !r.logsCascades(e) && c.firedBy(e)
+}
+
+// logsCascades reports whether the log has the rows that an event has changed through foreign keys. The server's setting
+// does not tell, because a replica leaves the cascades of an older primary to InnoDB.
+func (r *cdcReader) logsCascades(e *replication.RowsEvent) bool {
+	const useSQLForeignKey = 1 << 4 // USE_SQL_FOREIGN_KEY_F, from MySQL 9.6 onwards
+	return !r.server.isMariaDB() && e.Flags&useSQLForeignKey != 0
 }
 
 func (r *cdcReader) applyEvent(ctx context.Context, t *followedTable, name tableName, e *replication.RowsEvent) (err error) {

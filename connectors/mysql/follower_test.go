@@ -20,10 +20,11 @@ import (
 )
 
 // startLoggingServer starts a server that is configured for change data capture.
-func startLoggingServer(t *testing.T, id int) *testDB {
+func startLoggingServer(t *testing.T, id int, options ...string) *testDB {
 	t.Helper()
-	s := &testDB{server: servers.StartMySQL(t, fmt.Sprint("--server-id=", id), "--log-bin=log", "--binlog-format=ROW", "--binlog-row-metadata=FULL",
-		"--log-slave-updates", "--sync-binlog=0", "--default-time-zone=+03:00", "--loose-gtid-mode=ON", "--loose-enforce-gtid-consistency=ON")}
+	options = append(options, fmt.Sprint("--server-id=", id), "--log-bin=log", "--binlog-format=ROW", "--binlog-row-metadata=FULL",
+		"--log-slave-updates", "--sync-binlog=0", "--default-time-zone=+03:00", "--loose-gtid-mode=ON", "--loose-enforce-gtid-consistency=ON")
+	s := &testDB{server: servers.StartMySQL(t, options...)}
 	s.connect(t)
 	return s
 }

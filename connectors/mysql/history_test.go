@@ -58,17 +58,23 @@ func testLostLog(t *testing.T, s *testDB) {
 	f.wantStop("different transactions")
 }
 
-func testFailover(t *testing.T, primary *testDB) {
-	primary = primary.fresh(t)
-	primary.resetLog(t)
+func (s *testDB) startReplica(t *testing.T) *testDB {
+	t.Helper()
 	replica := startLoggingServer(t, 2)
-	host, port, err := net.SplitHostPort(primary.server.Address)
+	host, port, err := net.SplitHostPort(s.server.Address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	replica.exec(t, fmt.Sprintf("CHANGE %s, %s_HOST = '%s', %[2]s_PORT = %[4]s, %[2]s_USER = '%[5]s', %[2]s_PASSWORD = '%[6]s', %[2]s_SSL = 1",
 		replica.either("MASTER TO MASTER_USE_GTID = slave_pos", "REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1"), replica.either("MASTER", "SOURCE"),
-		host, port, primary.server.User, primary.server.Password), "START REPLICA")
+		host, port, s.server.User, s.server.Password), "START REPLICA")
+	return replica
+}
+
+func testFailover(t *testing.T, primary *testDB) {
+	primary = primary.fresh(t)
+	primary.resetLog(t)
+	replica := primary.startReplica(t)
 	primary.exec(t, createT, fillT)
 	upToDate, ahead := primary.follow(t, followT), primary.follow(t, followT)
 	upToDate.verify()

@@ -50,8 +50,8 @@ func (s *server) flavour() string {
 	return gomysql.MySQLFlavor
 }
 
-// logsCascades reports whether the log has the rows that foreign keys change, as it does from MySQL 9.6 onwards.
-func (s *server) logsCascades() bool { return s.variables["innodb_native_foreign_keys"] == "OFF" }
+// logsOwnCascades reports whether the server logs the rows that its own clients change through foreign keys.
+func (s *server) logsOwnCascades() bool { return s.variables["innodb_native_foreign_keys"] == "OFF" }
 
 // canonical returns the form in which the server compares a table's name.
 func (s *server) canonical(n tableName) tableName {

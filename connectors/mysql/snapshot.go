@@ -165,7 +165,8 @@ func (r *cdcReader) define(ctx context.Context, t *followedTable) error {
 			return connector.Invalid("restore the column, or remove it from the pipeline and run it once with --reread", "column %s, which the pipeline reads, was dropped or renamed", name)
 		}
 	}
-	if d.Cascades != nil && !r.server.logsCascades() {
+	// Links cost memory, so a server that logs cascades gets them only after one was missing.
+	if d.Cascades != nil && (!r.server.logsOwnCascades() || t.hasUnloggedCascades || t.Links != nil) {
 		obstacle := "the pipeline was built by an earlier release"
 		if t.source.Cascades {
 			if obstacle, err = r.server.planCascades(ctx, &d); err != nil {

@@ -48,6 +48,8 @@ type followedTable struct {
 	inspected bool // no statement has changed the definition since it was read from the catalog
 	restarts  int  // snapshots that unlogged rows have made necessary since the tables were last consistent
 	decoders  map[tableName]*logDecoder
+	// hasUnloggedCascades is true once a cascade that the log lacks has caused a snapshot.
+	hasUnloggedCascades bool
 }
 
 // Stream implements connector.Streamer, using change data capture.
