@@ -143,16 +143,22 @@ func (s *session) fetch(ctx context.Context, t *kadm.TopicDetail, leader int32, 
 	// response, kfake (the fake broker in tests) omits the list of aborted transactions.
 	r.MaxWaitMillis, r.MinBytes, r.MaxBytes, r.Topics = int32(fetchWait.Milliseconds()), 1, 16*fetchSize, []kmsg.FetchRequestTopic{topic}
 	r.IsolationLevel = isolation
-	response, err := s.Broker(int(leader)).RetriableRequest(ctx, r)
-	if err != nil {
-		return nil, err
+	for {
+		response, err := s.Broker(int(leader)).RetriableRequest(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		resp := response.(*kmsg.FetchResponse)
+		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+			return nil, err
+		}
+		if len(resp.Topics) == 1 {
+			return resp.Topics[0].Partitions, nil
+		}
+		// A client that exceeds its quota gets no topics (KIP-219). The library waits for the throttle time before it
+		// sends the next request.
+		if len(resp.Topics) > 1 || resp.ThrottleMillis <= 0 {
+			return nil, errUnexpectedResponse
+		}
 	}
-	resp := response.(*kmsg.FetchResponse)
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return nil, err
-	}
-	if len(resp.Topics) != 1 {
-		return nil, errUnexpectedResponse
-	}
-	return resp.Topics[0].Partitions, nil
 }
