@@ -79,10 +79,8 @@ func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*
 		timeout: cmp.Or(p.Timeout, max(setup.TimeScale, 1).Apply(llmhost.DefaultTimeout)),
 		options: map[string]any{
 			"model": t.Model, "max_tokens": t.MaxTokens, "temperature": 0, "logprobs": true,
-			"top_logprobs": 1, // llama.cpp returns 20 by default, and no probabilities at all for 0
-			"response_format": map[string]any{
-				"type": "json_schema", "json_schema": map[string]any{"name": "answer", "strict": llm.Strict(t.Output), "schema": llm.Schema(t.Output)},
-			},
+			"top_logprobs":    1, // llama.cpp returns 20 by default, and no probabilities at all for 0
+			"response_format": newResponseFormat(t.Output),
 		},
 	}
 	if strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' }) {

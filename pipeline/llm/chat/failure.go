@@ -94,7 +94,7 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 	f.providerMessage = msg
 	switch {
 	case status == http.StatusPaymentRequired || status == http.StatusTooManyRequests && strings.Contains(body, "insufficient_quota") ||
-		status == http.StatusBadRequest && strings.HasPrefix(msg, "Your credit balance is too low"): // Anthropic
+		status == http.StatusBadRequest && strings.Contains(msg, "Your credit balance is too low"): // Anthropic
 		return errs.E(errs.Denied, op, "%s: the account has no credit left", f).WithHint("raise the account's limit with the provider, and run the pipeline again")
 	case status == http.StatusTooManyRequests && strings.HasPrefix(msg, "Request too large"):
 		f.kind, f.summary = badRow, f.summary+": the request exceeds the account's limit of tokens per minute"
@@ -117,13 +117,26 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 }
 
 // errorMessage returns the message from an error body in OpenAI's format, or the entire body if it has another
-// format.
+// format. OpenRouter has a fixed message, and adds the body that it has received from the model's provider.
 func errorMessage(body []byte) string {
-	var e struct{ Error struct{ Message string } }
-	if json.Unmarshal(body, &e) == nil && e.Error.Message != "" {
+	var e struct {
+		Error struct {
+			Message  string
+			Metadata json.RawMessage
+		}
+	}
+	if json.Unmarshal(body, &e) != nil || e.Error.Message == "" {
+		return strings.TrimSpace(string(body))
+	}
+	var metadata struct{ Raw json.RawMessage }
+	if json.Unmarshal(e.Error.Metadata, &metadata) != nil || metadata.Raw == nil {
 		return e.Error.Message
 	}
-	return strings.TrimSpace(string(body))
+	var text string
+	if json.Unmarshal(metadata.Raw, &text) != nil {
+		text = string(metadata.Raw)
+	}
+	return strings.TrimSuffix(e.Error.Message+": "+errorMessage([]byte(text)), ": ")
 }
 
 // optionalKeys lists the request keys that can be dropped, each with a pattern that matches a provider's error about
@@ -138,8 +151,11 @@ var optionalKeys = []struct {
 	{"top_logprobs", regexp.MustCompile(`(?i)top_logprobs`)},
 	{"logprobs", regexp.MustCompile(`(?i)log.?prob`)},
 	{"stream_options", regexp.MustCompile(`(?i)stream_options`)},
-	{"response_format", regexp.MustCompile(`(?i)response.format|json_schema`)},
+	{"response_format", namesFormat},
 }
+
+// namesFormat includes Anthropic's names for the option, which gateways pass on in its errors.
+var namesFormat = regexp.MustCompile(`(?i)response.format|json_schema|output_config\.format|output_format`)
 
 const unsupported = `unsupported|not support|unknown|unrecognized|not permitted|not allowed|unavailable|deprecated`
 
@@ -156,6 +172,9 @@ func (c *client) dropRejectedOption(sent map[string]any, msg string) bool {
 	msg = quotedRequest.ReplaceAllString(msg, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if namesFormat.MatchString(msg) && c.dropRanges(sent) {
+		return true
+	}
 	for _, o := range optionalKeys {
 		if sent[o.key] == nil || c.providerOptions[o.key] != nil || c.optionsAccepted && c.options[o.key] != nil || !o.named.MatchString(msg) {
 			continue

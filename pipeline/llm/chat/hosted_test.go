@@ -53,6 +53,40 @@ func TestRejectedOptionIsDropped(t *testing.T) {
 	}
 }
 
+// openRouterError wraps the error of a model's provider.
+func openRouterError(w http.ResponseWriter, status int, message string) {
+	raw := `{"type":"error","error":{"type":"invalid_request_error","message":` + llm.Quote(message) + `}}`
+	w.WriteHeader(status)
+	fmt.Fprintf(w, `{"error":{"message":"Provider returned error","code":%d,"metadata":{"raw":%s,"provider_name":"Anthropic"}}}`, status, llm.Quote(raw))
+}
+
+func TestRejectedRangeIsDropped(t *testing.T) {
+	const message = "output_config.format.schema: For 'number' type, properties maximum, minimum are not supported"
+	for name, fail := range map[string]func(http.ResponseWriter, int, string){"plain": llmtest.WriteError, "OpenRouter": openRouterError} {
+		t.Run(name, func(t *testing.T) {
+			var rejected atomic.Int64
+			withHarness(t, func(w http.ResponseWriter, r *llmtest.Request) {
+				if bodyContains(r, `"maximum":1`) { // The prompt has it with escaped quotes.
+					time.Sleep(time.Duration(rejected.Add(1)) * time.Second) // Some rejections arrive after the first answer.
+					fail(w, 400, message)
+					return
+				}
+				if !bodyContains(r, `"enum":["billing"`) || !strings.Contains(r.Messages[0].Content, `"maximum":1`) {
+					t.Errorf("the request lacks the schema, or its prompt lacks the range: %s", r.Body)
+				}
+				answerBilling(w, r)
+			}, func(t *testing.T, w *harness) {
+				score := plan.Field{Name: "score", Type: "float64", Rules: []plan.Rule{{Name: "min", Args: []string{"0"}}, {Name: "max", Args: []string{"1"}}}}
+				w.task.Output = append(w.task.Output, score)
+				w.mustRun(tickets(10))
+				if notes := fmt.Sprint(w.notes); !strings.Contains(notes, message) {
+					t.Errorf("the log lacks the provider's reason: %s", notes)
+				}
+			})
+		})
+	}
+}
+
 func TestQuotedRequestDropsNoOption(t *testing.T) {
 	withHarness(t, func(w http.ResponseWriter, r *llmtest.Request) {
 		llmtest.WriteError(w, 400, "cannot take "+string(r.Body))
