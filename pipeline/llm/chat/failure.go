@@ -83,6 +83,9 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 		f.kind = optionDropped
 		return f
 	}
+	if lacksCredit(status, body) {
+		return errs.E(errs.Denied, op, "%s: the account has no credit left", f).WithHint("raise the account's limit with the provider, and run the pipeline again")
+	}
 	if status == http.StatusUnauthorized || status == http.StatusForbidden { // omit the body, which may quote part of the API key
 		reason := "the API key was rejected"
 		if c.key == "" {
@@ -93,13 +96,10 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 	}
 	f.providerMessage = msg
 	switch {
-	case status == http.StatusPaymentRequired || status == http.StatusTooManyRequests && strings.Contains(body, "insufficient_quota") ||
-		status == http.StatusBadRequest && strings.Contains(msg, "Your credit balance is too low"): // Anthropic
-		return errs.E(errs.Denied, op, "%s: the account has no credit left", f).WithHint("raise the account's limit with the provider, and run the pipeline again")
 	case status == http.StatusTooManyRequests && strings.HasPrefix(msg, "Request too large"):
 		f.kind, f.summary = badRow, f.summary+": the request exceeds the account's limit of tokens per minute"
 	case status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == 529: // Anthropic's "overloaded"
-		f.kind, f.providerMessage = busy, ""
+		f.kind = busy
 	case status >= 500 || status == http.StatusRequestTimeout:
 		f.kind = broken
 	case status == http.StatusRequestEntityTooLarge || rowRejection.MatchString(body):
@@ -114,6 +114,21 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 			WithHint("check the model name and the provider's URL, which usually ends in /v1")
 	}
 	return f
+}
+
+// anthropicCredit matches only the start of a message, or of the part after a gateway's prefix, because the rest may
+// quote a row.
+var anthropicCredit = regexp.MustCompile(`^(Provider returned error: )?Your credit balance is too low`)
+
+// lacksCredit reports whether a response says that the account must be paid for, or its spending limit raised.
+func lacksCredit(status int, body string) bool {
+	switch status {
+	case http.StatusBadRequest:
+		return anthropicCredit.MatchString(errorMessage([]byte(body)))
+	case http.StatusForbidden, http.StatusTooManyRequests:
+		return strings.Contains(body, "insufficient_quota") || strings.Contains(body, "used all available credits") // OpenAI and xAI
+	}
+	return status == http.StatusPaymentRequired
 }
 
 // errorMessage returns the message from an error body in OpenAI's format, or the entire body if it has another

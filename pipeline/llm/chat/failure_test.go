@@ -125,6 +125,7 @@ func TestFailuresAffectingAllRows(t *testing.T) {
 		{"wrong key", failWith(401, "Incorrect API key provided: "+testKey), errs.Denied, "the API key was rejected", 2 * initialRequests},
 		{"unknown model", failWith(404, "no such model"), errs.Invalid, "404", 2 * initialRequests},
 		{"no credit", failWith(429, "insufficient_quota"), errs.Denied, "no credit", 2 * initialRequests},
+		{"no credit at xAI", failWith(429, "Your team 1 has either used all available credits or reached its monthly spending limit."), errs.Denied, "no credit", 2 * initialRequests},
 		{"every request is bad", failWith(400, "bad schema near ticket 1, key "+testKey), errs.Invalid, "400", 2 * initialRequests},
 		{"redirect", func(w http.ResponseWriter, r *llmtest.Request) {
 			http.Redirect(w, r.HTTP, "/v1/chat/completions", http.StatusTemporaryRedirect)
@@ -154,6 +155,22 @@ func TestFailuresAffectingAllRows(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFirstMessageOfBusyProviderIsLogged(t *testing.T) {
+	var requests atomic.Int64
+	withHarness(t, func(w http.ResponseWriter, r *llmtest.Request) {
+		if n := requests.Add(1); n <= 3 {
+			llmtest.WriteError(w, 429, fmt.Sprint("unknown reason ", n))
+			return
+		}
+		answerBilling(w, r)
+	}, func(t *testing.T, w *harness) {
+		w.mustRun(tickets(1))
+		if notes := fmt.Sprint(w.notes); strings.Count(notes, "unknown reason") != 1 {
+			t.Errorf("the log has %s, want one of the provider's messages", notes)
+		}
+	})
 }
 
 func TestRetryAfterStopsAllRequests(t *testing.T) {

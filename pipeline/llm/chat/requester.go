@@ -44,6 +44,7 @@ type requester struct {
 	startTimeout time.Duration
 	// hideMessages keeps the provider's messages out of the log, which users with the viewer role can read.
 	hideMessages bool
+	hasNotedBusy atomic.Bool
 	// checkLock is held while a known-good request is resent to see whether the provider still
 	// answers.
 	checkLock chan struct{}
@@ -121,7 +122,10 @@ func (a *requester) sendWithRetries(ctx context.Context, messages []message) (*r
 		if !ok {
 			return r, err
 		}
-		a.logProviderMessage(f.providerMessage)
+		// The messages of a busy provider differ only in their numbers, and would crowd out all others.
+		if f.kind != busy || f.providerMessage != "" && !a.hasNotedBusy.Swap(true) {
+			a.logProviderMessage(f.providerMessage)
+		}
 		lastAnswerAt := a.lastAnswer()
 		switch f.kind {
 		case optionDropped:
@@ -136,7 +140,7 @@ func (a *requester) sendWithRetries(ctx context.Context, messages []message) (*r
 					return nil, err
 				}
 			} else if time.Since(busySince)+f.retryAfter > a.scale.Apply(max(busyTimeout, a.startTimeout)) {
-				return nil, a.giveUp(errs.Unavailable, f, "the provider is still busy or requested a delay of more than ten minutes; try again later")
+				return nil, a.giveUp(errs.Unavailable, f, "the provider is still busy or requested a delay of more than ten minutes; read its message in the log, or try again later")
 			}
 		case badRow:
 			return nil, reject(ruleProvider, "%s", f)
