@@ -86,13 +86,8 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 	if lacksCredit(status, body) {
 		return errs.E(errs.Denied, op, "%s: the account has no credit left", f).WithHint("raise the account's limit with the provider, and run the pipeline again")
 	}
-	if status == http.StatusUnauthorized || status == http.StatusForbidden { // omit the body, which may quote part of the API key
-		reason := "the API key was rejected"
-		if c.key == "" {
-			reason = "the step has no API key"
-		}
-		return errs.E(errs.Denied, op, "%s: %s", f, reason).
-			WithHint(`pass the provider's API key to the step with @secret(PATH, as="auth"); a local run also reads %s`, keyVariable(c.task.Provider))
+	if status == http.StatusUnauthorized || status == http.StatusForbidden {
+		return c.deniedError(op, f, status, body)
 	}
 	f.providerMessage = msg
 	switch {
@@ -114,6 +109,24 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 			WithHint("check the model name and the provider's URL, which usually ends in /v1")
 	}
 	return f
+}
+
+// deniedError omits the response's body, which may quote part of the API key.
+func (c *client) deniedError(op string, f *failure, status int, body string) error {
+	// Azure API Management uses this status for quotas.
+	if status == http.StatusForbidden && strings.Contains(strings.ToLower(body), "quota") {
+		return errs.E(errs.Denied, op, "%s: a quota is exhausted", f).
+			WithHint("raise the quota or wait until it is renewed, and run the pipeline again; the answers so far are cached")
+	}
+	reason := "the API key was rejected"
+	if c.key == "" {
+		reason = "the step has no API key"
+	}
+	hint := fmt.Sprintf(`pass the provider's API key to the step with @secret(PATH, as="auth"); a local run also reads %s`, keyVariable(c.task.Provider))
+	if status == http.StatusForbidden {
+		reason, hint = reason+", or the account lacks a permission or quota", "check the account's permissions and quotas, or "+hint
+	}
+	return errs.E(errs.Denied, op, "%s: %s", f, reason).WithHint("%s", hint)
 }
 
 // anthropicCredit matches only the start of a message, or of the part after a gateway's prefix, because the rest may

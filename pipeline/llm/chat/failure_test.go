@@ -123,6 +123,8 @@ func TestFailuresAffectingAllRows(t *testing.T) {
 		maxRequests int // maximum number of requests
 	}{
 		{"wrong key", failWith(401, "Incorrect API key provided: "+testKey), errs.Denied, "the API key was rejected", 2 * initialRequests},
+		{"forbidden", failWith(403, "no access for "+testKey), errs.Denied, "lacks a permission or quota", 2 * initialRequests},
+		{"quota of a gateway", failWith(403, "Token quota is exceeded."), errs.Denied, "a quota is exhausted", 2 * initialRequests},
 		{"unknown model", failWith(404, "no such model"), errs.Invalid, "404", 2 * initialRequests},
 		{"no credit", failWith(429, "insufficient_quota"), errs.Denied, "no credit", 2 * initialRequests},
 		{"no credit at xAI", failWith(429, "Your team 1 has either used all available credits or reached its monthly spending limit."), errs.Denied, "no credit", 2 * initialRequests},
