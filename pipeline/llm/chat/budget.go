@@ -59,7 +59,7 @@ func (b *budget) cost(u usage, price llmhost.Price) int64 {
 	if b == nil || b.limit.Unit == llmhost.Tokens {
 		return u.Input + u.Output
 	}
-	return price.Cost(u.Input, u.Output)
+	return u.cost(price)
 }
 
 func (b *budget) state() (spent, inFlight int64, settled <-chan struct{}) {

@@ -72,6 +72,20 @@ func TestReservationsGrowWithReportedUsage(t *testing.T) {
 	})
 }
 
+func TestCacheWritesCostMore(t *testing.T) {
+	const response = `{"choices":[{"message":{"content":"{\"topic\":\"login\"}"}}],` +
+		`"usage":{"prompt_tokens":500,"completion_tokens":4,"prompt_tokens_details":{"cache_write_tokens":400}}}`
+	withHarness(t, rawResponse(response), func(t *testing.T, w *harness) {
+		w.task.Budget, w.env["RUNINK_LLM_TEST_PRICES"] = "0.02 USD", "small=1/10 USD"
+		const perRequest = (100 + 400*1.25 + 4*10) * 1000
+		_, usage, err := w.run(tickets(100))
+		wantError(t, err, errs.Denied)
+		if charged := int64(w.requestCount()) * perRequest; usage.Cost != charged || charged > 0.02e9 {
+			t.Errorf("the provider has charged %d and usage = %+v, want the same cost within the budget", charged, usage)
+		}
+	})
+}
+
 func TestMonetaryBudgetRequiresPrice(t *testing.T) {
 	for _, prices := range []string{"", "small=1/1 EUR"} {
 		withHarness(t, answerBilling, func(t *testing.T, w *harness) {

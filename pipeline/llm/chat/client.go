@@ -38,6 +38,7 @@ type client struct {
 
 	mu              sync.Mutex
 	tokensPerByte   float64        // highest ratio of input tokens to bytes that the provider has reported; at least 1
+	writesCache     bool           // the provider has charged for writing to its prompt cache
 	options         map[string]any // the request body without messages; copy-on-write
 	optionsAccepted bool           // the provider has answered a request, so it accepts the options
 }
@@ -50,6 +51,17 @@ type message struct {
 type usage struct {
 	Input  int64 `json:"prompt_tokens"`
 	Output int64 `json:"completion_tokens"`
+	// CacheWrites is the part of Input that the provider has written to its prompt cache.
+	CacheWrites int64 `json:"cache_write_tokens,omitempty"`
+}
+
+// cost counts a cache write as 1.25 input tokens, which is what OpenAI and Anthropic charge.
+func (u usage) cost(price llmhost.Price) int64 {
+	return price.Cost(u.Input+(u.CacheWrites+3)/4, u.Output)
+}
+
+func (u usage) plus(other usage) usage {
+	return usage{u.Input + other.Input, u.Output + other.Output, u.CacheWrites + other.CacheWrites}
 }
 
 type request struct {
@@ -157,7 +169,11 @@ func minTokens(text string) (n int64) {
 func (c *client) usageLimit(r *request) usage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return usage{int64(math.Ceil(float64(len(r.body))*c.tokensPerByte)) + templateTokens, int64(c.task.MaxTokens)}
+	limit := usage{Input: int64(math.Ceil(float64(len(r.body))*c.tokensPerByte)) + templateTokens, Output: int64(c.task.MaxTokens)}
+	if c.writesCache {
+		limit.CacheWrites = limit.Input
+	}
+	return limit
 }
 
 // observeUsage increases future reservations if the provider counted more input tokens than were reserved. This
@@ -166,6 +182,7 @@ func (c *client) observeUsage(r *request, counted usage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.optionsAccepted = true
+	c.writesCache = c.writesCache || counted.CacheWrites > 0
 	if counted.Input > r.reserved.Input {
 		c.tokensPerByte = max(c.tokensPerByte, float64(counted.Input)/float64(len(r.body)))
 	}

@@ -32,7 +32,12 @@ type chunk struct {
 	}
 	Usage *struct {
 		usage
-		Total int64 `json:"total_tokens"`
+		Total   int64 `json:"total_tokens"`
+		Details struct {
+			CacheWrites int64 `json:"cache_write_tokens"`
+			// CacheCreations is LiteLLM's name for them.
+			CacheCreations int64 `json:"cache_creation_tokens"`
+		} `json:"prompt_tokens_details"`
 	}
 	Error any
 }
@@ -103,7 +108,8 @@ func (c *completion) readEvents(r *bufio.Reader, add func([]byte) error) error {
 func (c *completion) add(ch *chunk) {
 	if ch.Usage != nil {
 		// Gemini bills thinking tokens as output, but includes them only in the total.
-		c.usage = &usage{ch.Usage.Input, max(ch.Usage.Output, ch.Usage.Total-ch.Usage.Input)}
+		c.usage = &usage{Input: ch.Usage.Input, Output: max(ch.Usage.Output, ch.Usage.Total-ch.Usage.Input)}
+		c.usage.CacheWrites = min(max(ch.Usage.Details.CacheWrites, ch.Usage.Details.CacheCreations, 0), ch.Usage.Input)
 	}
 	if len(ch.Choices) == 0 {
 		return

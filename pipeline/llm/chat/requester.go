@@ -265,7 +265,7 @@ func (a *requester) recordUsage(u usage, answered bool) {
 	a.usage.Requests++
 	a.usage.InputTokens += u.Input
 	a.usage.OutputTokens += u.Output
-	a.usage.Cost += a.price.Cost(u.Input, u.Output)
+	a.usage.Cost += u.cost(a.price)
 	if answered {
 		a.lastAnswerAt = time.Now()
 	}

@@ -195,7 +195,7 @@ func (s *step) answer(ctx context.Context, key, record string, cached []byte, st
 		}
 	}
 	if r != nil && s.requester != nil {
-		res.InputTokens, res.OutputTokens, res.Cost = r.Usage.Input, r.Usage.Output, s.requester.price.Cost(r.Usage.Input, r.Usage.Output)
+		res.InputTokens, res.OutputTokens, res.Cost = r.Usage.Input, r.Usage.Output, r.Usage.cost(s.requester.price)
 	}
 	s.rows.Add(1)
 	res.Cached = reused
@@ -270,7 +270,7 @@ func (s *step) converse(ctx context.Context, record string, r *reply, store func
 	if r, err = s.requester.ask(ctx, messages); err != nil {
 		return nil, err
 	}
-	r.Repaired, r.Usage = true, usage{firstUsage.Input + r.Usage.Input, firstUsage.Output + r.Usage.Output}
+	r.Repaired, r.Usage = true, firstUsage.plus(r.Usage)
 	return r, store(r)
 }
 
