@@ -2,12 +2,12 @@ package kafka
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
 
+	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -19,15 +19,11 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// wireHeaderSize is the size of the prefix of a message with a schema: a zero byte followed by the four-byte schema
-// ID. https://docs.confluent.io/platform/current/schema-registry/fundamentals/serdes-develop/index.html#wire-format
-const wireHeaderSize = 5
-
 // decoder converts messages with a schema to JSON.
 type decoder struct {
 	*registry
-	schemas    map[int]schema // by ID
-	key, value []byte         // the most recently decoded key and value
+	schemas    map[schemaID]schema
+	key, value []byte // the most recently decoded key and value
 	warned     bool
 }
 
@@ -40,29 +36,22 @@ type schema struct {
 	err        error                               // set if there is no usable schema
 }
 
-func schemaID(message []byte) int { return int(binary.BigEndian.Uint32(message[1:])) }
-
-func newDecoder(r *registry) *decoder { return &decoder{registry: r, schemas: map[int]schema{}} }
-
-var errTooShort = errors.New("it is too short to contain a schema ID")
+func newDecoder(r *registry) *decoder { return &decoder{registry: r, schemas: map[schemaID]schema{}} }
 
 // decodeMessage replaces a message's value with its JSON form. If the key also has a schema, it returns the key as
 // JSON. If the value does not match its schema, it is replaced with a hexadecimal string, so that the JSON lines
 // reader rejects the row.
 func (d *decoder) decodeMessage(ctx context.Context, m *kgo.Record, withKey bool) (key []byte, err error) {
-	if withKey && len(m.Key) > wireHeaderSize && m.Key[0] == 0 {
-		out, err := d.appendJSON(ctx, d.key[:0], m.Key)
-		switch {
-		case err == nil:
-			d.key, key = out, out
-		case !isForeignData(err) && !d.shouldReject(err): // keys without a schema, such as integers, can also start with a zero byte
+	if withKey {
+		if key, err = d.decodeKey(ctx, m); err != nil {
 			return nil, fmt.Errorf("the key of the message at offset %d: %w", m.Offset, err)
 		}
 	}
-	if len(m.Value) == 0 || m.Value[0] != 0 { // the producer does not use a registry
+	value, ok := frameOf(m.Value, m.Headers, valueSchemaHeader)
+	if !ok { // the producer does not use a registry
 		return key, nil
 	}
-	out, err := d.appendJSON(ctx, d.value[:0], m.Value)
+	out, err := d.appendJSON(ctx, d.value[:0], value)
 	if e, ok := errors.AsType[*connector.Error](err); ok && !d.shouldReject(err) {
 		if isUnusableSchema(err) {
 			err = connector.Invalid(e.Hint+"; to skip such messages, set the source option "+optionUnknown+"=reject", "%w", e.Err)
@@ -78,6 +67,25 @@ func (d *decoder) decodeMessage(ctx context.Context, m *kgo.Record, withKey bool
 	}
 	d.value, m.Value = out, out
 	return key, nil
+}
+
+// decodeKey returns nil if the key must be taken as it is.
+func (d *decoder) decodeKey(ctx context.Context, m *kgo.Record) ([]byte, error) {
+	key, ok := frameOf(m.Key, m.Headers, keySchemaHeader)
+	if !ok || !key.inHeader && len(key.body) == 0 {
+		return nil, nil
+	}
+	out, err := d.appendJSON(ctx, d.key[:0], key)
+	switch {
+	case err == nil:
+		d.key = out
+		return out, nil
+	case d.shouldReject(err):
+		return nil, nil
+	case isForeignData(err) && !(key.inHeader && isNotFound(err)): // keys without a schema, such as integers, can also start with a zero byte
+		return nil, nil
+	}
+	return nil, err
 }
 
 var errUnreadable = errors.New("cannot be read")
@@ -96,11 +104,11 @@ func isForeignData(err error) bool {
 
 // appendJSON appends the JSON form of a key or value. A *connector.Error means that the problem is with the
 // registry, not with the bytes.
-func (d *decoder) appendJSON(ctx context.Context, dst, b []byte) ([]byte, error) {
-	if len(b) < wireHeaderSize {
-		return dst, errTooShort
+func (d *decoder) appendJSON(ctx context.Context, dst []byte, f framed) ([]byte, error) {
+	if f.err != nil {
+		return dst, f.err
 	}
-	id := schemaID(b)
+	id := f.id
 	s, known := d.schemas[id]
 	if !known {
 		if s = d.fetchSchema(ctx, id); s.err == nil || isUnusableSchema(s.err) {
@@ -111,21 +119,21 @@ func (d *decoder) appendJSON(ctx context.Context, dst, b []byte) ([]byte, error)
 	case s.err != nil:
 		return dst, s.err
 	case s.appendJSON == nil:
-		return append(dst, b[wireHeaderSize:]...), nil
+		return append(dst, f.body...), nil
 	}
-	out, err := s.appendJSON(dst, b[wireHeaderSize:])
+	out, err := s.appendJSON(dst, f.body)
 	if err != nil {
-		return dst, fmt.Errorf("it does not match schema %d: %w", id, err)
+		return dst, fmt.Errorf("it does not match schema %s: %w", id, err)
 	}
 	return out, nil
 }
 
 // fetchSchema fetches a schema from the registry.
-func (d *decoder) fetchSchema(ctx context.Context, id int) schema {
-	s, err := d.SchemaByID(ctx, id)
+func (d *decoder) fetchSchema(ctx context.Context, id schemaID) schema {
+	s, err := d.lookUp(ctx, id)
 	switch {
 	case err != nil:
-		return schema{err: explainRegistry(err, "look up schema %d", id)}
+		return schema{err: explainRegistry(err, "look up schema %s", id)}
 	case s.Type == sr.TypeJSON:
 		return schema{}
 	case s.Type == sr.TypeProtobuf:
@@ -138,9 +146,17 @@ func (d *decoder) fetchSchema(ctx context.Context, id int) schema {
 	}
 	m, err := avro.NewMessage(s.Schema, references...)
 	if err != nil {
-		return schema{err: connector.Invalid("register a schema that conforms to the Avro specification", "schema %d %w: %w", id, errUnreadable, err)}
+		return schema{err: connector.Invalid("register a schema that conforms to the Avro specification", "schema %s %w: %w", id, errUnreadable, err)}
 	}
 	return schema{appendJSON: m.AppendJSON, envelope: debezium.FromAvro(m.Schema), columns: avroColumns(m.Shape())}
+}
+
+func (d *decoder) lookUp(ctx context.Context, id schemaID) (sr.Schema, error) {
+	if id.guid == uuid.Nil {
+		return d.SchemaByID(ctx, id.number)
+	}
+	found, err := d.SchemaByGUID(ctx, id.guid.String())
+	return found.Schema, err
 }
 
 // avroColumns returns the columns of a record. They have only a declared type.

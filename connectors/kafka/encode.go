@@ -107,7 +107,7 @@ func (s *subject) protobufEncoder(ctx context.Context, e connector.Endpoint) (*e
 	} else if err != nil {
 		return nil, explainRegistry(err, "look up the schema of %s", s.name)
 	}
-	compiled, err := s.compileProtobuf(ctx, latest.ID, latest.Schema)
+	compiled, err := s.compileProtobuf(ctx, schemaID{number: latest.ID}, latest.Schema)
 	if err != nil {
 		return nil, err
 	}

@@ -148,14 +148,14 @@ func (r *registry) addImports(ctx context.Context, s sr.Schema, imports map[stri
 	return nil
 }
 
-func (r *registry) compileProtobuf(ctx context.Context, id int, s sr.Schema) (*protobuf.Schema, error) {
+func (r *registry) compileProtobuf(ctx context.Context, id schemaID, s sr.Schema) (*protobuf.Schema, error) {
 	imports := map[string]string{}
 	if err := r.addImports(ctx, s, imports); err != nil {
 		return nil, err
 	}
 	compiled, err := protobuf.Compile(context.WithoutCancel(ctx), s.Schema, imports) // a cancellation must not count as an unreadable schema
 	if err != nil {
-		return nil, connector.Invalid("register a valid .proto file, with a reference for each import", "schema %d %w: %w", id, errUnreadable, err)
+		return nil, connector.Invalid("register a valid .proto file, with a reference for each import", "schema %s %w: %w", id, errUnreadable, err)
 	}
 	return compiled, nil
 }

@@ -63,7 +63,7 @@ func TestRegistry(t *testing.T) {
 	}
 	for name, test := range map[string]func(*testing.T, *registryTopic){
 		"evolved": testEvolved, "damaged": testDamaged, "keys": testKeys, "sink": testSink, "json": testJSON, "existing": testExisting,
-		"debezium": testDebeziumAvro, "protobuf": testProtobuf, "numbers": testDeclaredNumbers,
+		"debezium": testDebeziumAvro, "protobuf": testProtobuf, "numbers": testDeclaredNumbers, "headers": testSchemaInHeader,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, &registryTopic{newTopic(t, kafka, name, 1), registry.URL, c}) })
 	}
@@ -98,6 +98,40 @@ func testEvolved(t *testing.T, w *registryTopic) {
 {"o":5}
 `
 	if len(got) != 1 || got[0] != want {
+		t.Errorf("rows = %q, want %q", got, want)
+	}
+}
+
+func testSchemaInHeader(t *testing.T, w *registryTopic) {
+	byGUID := func(name string, s sr.Schema, index ...int) []kgo.RecordHeader {
+		created, err := w.CreateSchema(t.Context(), w.name+"-"+s.Type.String(), s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		value, err := new(sr.ConfluentHeader).AppendEncodeGUID(nil, created.GUID, index)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return []kgo.RecordHeader{{Key: name, Value: value}}
+	}
+	avro := sr.Schema{Schema: orderSchemaV1}
+	proto := sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; message A { bool a = 1; } message B { int32 id = 1; }`}
+	prefixed := encoded(t, w.register(t, avro), orderSchemaV1, map[string]any{"id": int64(0), "note": "zero"})
+	prefix, body := prefixed[:wireHeaderSize], prefixed[wireHeaderSize:] // The body starts with a zero byte too.
+	w.put(t,
+		&kgo.Record{Value: body, Headers: byGUID(valueSchemaHeader, avro)},
+		&kgo.Record{Value: body, Headers: []kgo.RecordHeader{{Key: valueSchemaHeader}, {Key: valueSchemaHeader, Value: prefix}}},
+		&kgo.Record{Value: []byte{8, 7}, Headers: byGUID(valueSchemaHeader, proto, 1)},
+		&kgo.Record{Value: []byte{}, Headers: byGUID(valueSchemaHeader, proto, 1)},
+		&kgo.Record{Key: body, Headers: append(byGUID(keySchemaHeader, avro), byGUID(valueSchemaHeader, avro)...)},
+	)
+	const want = `{"id":0,"note":"zero","k":null}
+{"id":0,"note":"zero","k":null}
+{"id":7,"k":null}
+{"id":0,"k":null}
+{"k":{"id":0,"note":"zero"}}
+`
+	if got := w.read(t, "registry", w.url, "key", "k"); len(got) != 1 || got[0] != want {
 		t.Errorf("rows = %q, want %q", got, want)
 	}
 }

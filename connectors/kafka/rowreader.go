@@ -39,15 +39,15 @@ func (r *rowReader) decode(ctx context.Context, m *kgo.Record, withKey bool) (ke
 	if r.schemas == nil {
 		return nil, s, nil
 	}
-	value := m.Value
+	value, hasSchema := frameOf(m.Value, m.Headers, valueSchemaHeader)
 	key, err = r.schemas.decodeMessage(ctx, m, withKey)
-	if len(value) >= wireHeaderSize && value[0] == 0 {
-		s = r.schemas.schemas[schemaID(value)]
+	if hasSchema && value.err == nil {
+		s = r.schemas.schemas[value.id]
 	}
 	switch {
 	case r.onColumns == nil || r.envelopes != nil:
 	case s.proto != nil:
-		r.onColumns(s.proto.Columns(value[wireHeaderSize:]))
+		r.onColumns(s.proto.Columns(value.body))
 	default:
 		r.onColumns(s.columns)
 	}
