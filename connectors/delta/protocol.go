@@ -29,6 +29,11 @@ func (p *protocol) check() error {
 	return nil
 }
 
+// supportsColumnMapping reports whether delta.columnMapping.mode applies. See "Column Mapping" in PROTOCOL.md.
+func (p *protocol) supportsColumnMapping() bool {
+	return p.MinReaderVersion == 2 || p.MinReaderVersion > 2 && slices.Contains(p.ReaderFeatures, "columnMapping")
+}
+
 func errUnsupported(format string, args ...any) error {
 	return connector.Invalid("copy the rows to a table that does not need it, or export them as Parquet files", "the table needs "+format+", which is not supported", args...)
 }

@@ -50,14 +50,14 @@ var typeNames = map[string]string{
 	"integer": "int", "timestamp": "timestamptz", "timestamp_ntz": "timestamp", "void": "unknown", "array": "list", "decimal": "decimal(10,0)",
 }
 
-func parseSchema(m *metadata) (*schema, error) {
+func parseSchema(m *metadata, p *protocol) (*schema, error) {
 	if !strings.EqualFold(m.Format.Provider, "parquet") {
 		return nil, errUnsupported("the file format %q", m.Format.Provider)
 	}
 	s := &schema{}
-	switch mode := m.setting("delta.columnMapping.mode"); mode {
-	case "", "none":
-	case "name", "id":
+	switch mode := m.setting("delta.columnMapping.mode"); {
+	case mode == "" || mode == "none" || !p.supportsColumnMapping():
+	case mode == "name" || mode == "id":
 		s.mapped, s.ByID = true, mode == "id"
 	default:
 		return nil, errUnsupported("the column mapping mode %q", mode)

@@ -3,6 +3,7 @@ package delta
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ func TestTypeChanges(t *testing.T) {
 		m := &metadata{SchemaString: fmt.Sprintf(`{"type":"struct","fields":[{"name":"s","type":{"type":"struct","fields":[
 			{"name":"x","type":%q,"metadata":{"delta.typeChanges":[{"fromType":%q,"toType":%[1]q}]}}]}}]}`, to, from)}
 		m.Format.Provider = "parquet"
-		if _, err := parseSchema(m); supported {
+		if _, err := parseSchema(m, &protocol{MinReaderVersion: 1}); supported {
 			check(t, err)
 		} else {
 			wantError(t, err, fmt.Sprintf(`the type change of "x" from %s to %s`, from, to))
@@ -54,5 +55,25 @@ func TestVariantColumn(t *testing.T) {
 			fmt.Sprintf(`{"metaData":{"format":{"provider":"parquet"},"schemaString":%q}}`, `{"type":"struct","fields":[{"name":"v","type":"variant"}]}`),
 			fmt.Sprintf(`{"add":{"path":"a.parquet","size":%d}}`, content.Len()))
 		f.want("", `v "{""value"":""\\x0c2a"",""metadata"":""\\x010000""}"`, 1)
+	}
+}
+
+func TestColumnMappingNeedsItsProtocol(t *testing.T) {
+	var m metadata
+	check(t, json.Unmarshal([]byte(`{"format":{"provider":"parquet"},"configuration":{"delta.columnMapping.mode":"name"}}`), &m))
+	m.SchemaString = `{"type":"struct","fields":[{"name":"x","type":"long"}]}`
+	for _, tt := range []struct {
+		protocol
+		isMapped bool
+	}{
+		{protocol{1, nil}, false},
+		{protocol{2, nil}, true},
+		{protocol{3, []string{"deletionVectors"}}, false},
+		{protocol{3, []string{"columnMapping"}}, true},
+	} {
+		// Only a mapped table needs the physical name that the column lacks.
+		if _, err := parseSchema(&m, &tt.protocol); (err != nil) != tt.isMapped {
+			t.Errorf("%+v: got the error %v", tt, err)
+		}
 	}
 }

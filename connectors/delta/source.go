@@ -71,7 +71,7 @@ func (s *source) Splits(ctx context.Context, e connector.Endpoint) ([]connector.
 	if err != nil {
 		return nil, err
 	}
-	sc, err := parseSchema(snap.metadata)
+	sc, err := parseSchema(snap.metadata, snap.protocol)
 	if err != nil {
 		return nil, err
 	}
