@@ -69,6 +69,7 @@ const (
 	CheckpointPlans   Feature = 6 // a checkpoint references the bundle that wrote it
 	FailedDeadLetters Feature = 6 // a run that fails at its commit keeps its rejected rows
 	JobIDsByTime      Feature = 6 // the job IDs that a recovery skips grow with the age of its state
+	LostStaging       Feature = 6 // a run fails if the staged output of a sink is gone
 	PlanVersion6      Feature = 6 // every control node can read such a plan
 	StateOrigins      Feature = 6 // a checkpoint records how the inputs of its stateful steps are computed
 )

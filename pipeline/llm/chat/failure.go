@@ -83,23 +83,18 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 		f.kind = optionDropped
 		return f
 	}
-	if status == http.StatusUnauthorized || status == http.StatusForbidden { // omit the body, which may quote part of the API key
-		reason := "the API key was rejected"
-		if c.key == "" {
-			reason = "the step has no API key"
-		}
-		return errs.E(errs.Denied, op, "%s: %s", f, reason).
-			WithHint(`pass the provider's API key to the step with @secret(PATH, as="auth"); a local run also reads %s`, keyVariable(c.task.Provider))
+	if lacksCredit(status, body) {
+		return errs.E(errs.Denied, op, "%s: the account has no credit left", f).WithHint("raise the account's limit with the provider, and run the pipeline again")
+	}
+	if status == http.StatusUnauthorized || status == http.StatusForbidden {
+		return c.deniedError(op, f, status, body)
 	}
 	f.providerMessage = msg
 	switch {
-	case status == http.StatusPaymentRequired || status == http.StatusTooManyRequests && strings.Contains(body, "insufficient_quota") ||
-		status == http.StatusBadRequest && strings.HasPrefix(msg, "Your credit balance is too low"): // Anthropic
-		return errs.E(errs.Denied, op, "%s: the account has no credit left", f).WithHint("raise the account's limit with the provider, and run the pipeline again")
 	case status == http.StatusTooManyRequests && strings.HasPrefix(msg, "Request too large"):
 		f.kind, f.summary = badRow, f.summary+": the request exceeds the account's limit of tokens per minute"
 	case status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == 529: // Anthropic's "overloaded"
-		f.kind, f.providerMessage = busy, ""
+		f.kind = busy
 	case status >= 500 || status == http.StatusRequestTimeout:
 		f.kind = broken
 	case status == http.StatusRequestEntityTooLarge || rowRejection.MatchString(body):
@@ -116,14 +111,60 @@ func (c *client) statusError(resp *http.Response, r *request) error {
 	return f
 }
 
+// deniedError omits the response's body, which may quote part of the API key.
+func (c *client) deniedError(op string, f *failure, status int, body string) error {
+	// Azure API Management uses this status for quotas.
+	if status == http.StatusForbidden && strings.Contains(strings.ToLower(body), "quota") {
+		return errs.E(errs.Denied, op, "%s: a quota is exhausted", f).
+			WithHint("raise the quota or wait until it is renewed, and run the pipeline again; the answers so far are cached")
+	}
+	reason := "the API key was rejected"
+	if c.key == "" {
+		reason = "the step has no API key"
+	}
+	hint := fmt.Sprintf(`pass the provider's API key to the step with @secret(PATH, as="auth"); a local run also reads %s`, keyVariable(c.task.Provider))
+	if status == http.StatusForbidden {
+		reason, hint = reason+", or the account lacks a permission or quota", "check the account's permissions and quotas, or "+hint
+	}
+	return errs.E(errs.Denied, op, "%s: %s", f, reason).WithHint("%s", hint)
+}
+
+// anthropicCredit matches only the start of a message, or of the part after a gateway's prefix, because the rest may
+// quote a row.
+var anthropicCredit = regexp.MustCompile(`^(Provider returned error: )?Your credit balance is too low`)
+
+// lacksCredit reports whether a response says that the account must be paid for, or its spending limit raised.
+func lacksCredit(status int, body string) bool {
+	switch status {
+	case http.StatusBadRequest:
+		return anthropicCredit.MatchString(errorMessage([]byte(body)))
+	case http.StatusForbidden, http.StatusTooManyRequests:
+		return strings.Contains(body, "insufficient_quota") || strings.Contains(body, "used all available credits") // OpenAI and xAI
+	}
+	return status == http.StatusPaymentRequired
+}
+
 // errorMessage returns the message from an error body in OpenAI's format, or the entire body if it has another
-// format.
+// format. OpenRouter has a fixed message, and adds the body that it has received from the model's provider.
 func errorMessage(body []byte) string {
-	var e struct{ Error struct{ Message string } }
-	if json.Unmarshal(body, &e) == nil && e.Error.Message != "" {
+	var e struct {
+		Error struct {
+			Message  string
+			Metadata json.RawMessage
+		}
+	}
+	if json.Unmarshal(body, &e) != nil || e.Error.Message == "" {
+		return strings.TrimSpace(string(body))
+	}
+	var metadata struct{ Raw json.RawMessage }
+	if json.Unmarshal(e.Error.Metadata, &metadata) != nil || metadata.Raw == nil {
 		return e.Error.Message
 	}
-	return strings.TrimSpace(string(body))
+	var text string
+	if json.Unmarshal(metadata.Raw, &text) != nil {
+		text = string(metadata.Raw)
+	}
+	return strings.TrimSuffix(e.Error.Message+": "+errorMessage([]byte(text)), ": ")
 }
 
 // optionalKeys lists the request keys that can be dropped, each with a pattern that matches a provider's error about
@@ -138,8 +179,11 @@ var optionalKeys = []struct {
 	{"top_logprobs", regexp.MustCompile(`(?i)top_logprobs`)},
 	{"logprobs", regexp.MustCompile(`(?i)log.?prob`)},
 	{"stream_options", regexp.MustCompile(`(?i)stream_options`)},
-	{"response_format", regexp.MustCompile(`(?i)response.format|json_schema`)},
+	{"response_format", namesFormat},
 }
+
+// namesFormat includes Anthropic's names for the option, which gateways pass on in its errors.
+var namesFormat = regexp.MustCompile(`(?i)response.format|json_schema|output_config\.format|output_format`)
 
 const unsupported = `unsupported|not support|unknown|unrecognized|not permitted|not allowed|unavailable|deprecated`
 
@@ -156,6 +200,9 @@ func (c *client) dropRejectedOption(sent map[string]any, msg string) bool {
 	msg = quotedRequest.ReplaceAllString(msg, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if namesFormat.MatchString(msg) && c.dropRanges(sent) {
+		return true
+	}
 	for _, o := range optionalKeys {
 		if sent[o.key] == nil || c.providerOptions[o.key] != nil || c.optionsAccepted && c.options[o.key] != nil || !o.named.MatchString(msg) {
 			continue
