@@ -66,12 +66,20 @@ func (p *process) printEfficiency(j *v1.Job, cluster string) {
 		return fmt.Sprintf("%.2f GB", float64(bytes)/(1<<30))
 	}
 	used, allocated := accountRow{Job: j}.cpuMicros()/1e6, p.elapsed(j)*int64(j.Cpus)
-	line("CPU Utilized: %s", longDuration(used))
-	line("CPU Efficiency: %.2f%% of %s core-walltime", percent(used, allocated), longDuration(allocated))
+	if j.Usage == nil {
+		line("CPU Utilized: not measured\nCPU Efficiency: not measured")
+	} else {
+		line("CPU Utilized: %s", longDuration(used))
+		line("CPU Efficiency: %.2f%% of %s core-walltime", percent(used, allocated), longDuration(allocated))
+	}
 	line("Job Wall-clock time: %s", longDuration(p.elapsed(j)))
 	// The peak memory usage and the memory limit are both per node, not totals for the job.
-	line("Memory Utilized: %s", size(j.Usage.GetPeakMemory()))
-	line("Memory Efficiency: %.2f%% of %s", percent(j.Usage.GetPeakMemory(), j.Memory), size(j.Memory))
+	if peak := j.Usage.GetPeakMemory(); peak == 0 { // Every process uses some memory.
+		line("Memory Utilized: not measured\nMemory Efficiency: not measured")
+	} else {
+		line("Memory Utilized: %s", size(peak))
+		line("Memory Efficiency: %.2f%% of %s", percent(peak, j.Memory), size(j.Memory))
+	}
 	gpus := j.Usage.GetGpus()
 	if gpus.GetMeasured() > 0 {
 		line("GPU Efficiency: %.2f%% of %d GPU(s)", percent(gpus.Utilization, 100*gpus.Measured), gpus.Measured)
