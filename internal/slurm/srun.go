@@ -90,6 +90,9 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 		return p.testAllocation(ctx, s.spec, stepName(args))
 	}
 	if s.job != 0 {
+		if err := s.checkContainer(ctx); err != nil {
+			return err
+		}
 		s.applyJobDefaults(shape)
 		return s.run(ctx, shape)
 	}

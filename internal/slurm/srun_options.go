@@ -266,6 +266,23 @@ func (s *step) lastCount(option, text string) int32 {
 	return n
 }
 
+// checkContainer refuses a --container that is not the job's, because a step always runs in the job's root file system.
+func (s *step) checkContainer(ctx context.Context) error {
+	if s.spec.Container == "" {
+		return nil
+	}
+	jobs, err := s.list(ctx, &v1.ListJobsRequest{Ids: []uint64{s.job}})
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(jobs, func(j *v1.Job) bool { return j.Id == s.job && j.Spec.Container == s.spec.Container }) {
+		return cmdline.Invalid("--container=%s: a step cannot have another root file system than its job %d", s.o.Text("container"), s.job).
+			WithHint("pass --container to the sbatch or salloc that creates the job")
+	}
+	s.o.Remove("container")
+	return nil
+}
+
 // applyJobDefaults fills in the parts of shape that the options leave unset. It takes them from the job's variables,
 // which a script may have changed.
 func (s *step) applyJobDefaults(shape *v1.StepShape) {

@@ -41,7 +41,7 @@ func reapChildren(t *testing.T) *jobinit.Children {
 func startJob(t *testing.T, tasks ...int32) func(options, script, stdin string) (string, int) {
 	dir := t.TempDir()
 	t.Chdir(dir)
-	launch := &v1.JobLaunch{Job: &v1.Job{Id: 7, Spec: &v1.JobSpec{WorkDir: dir}}, User: &v1.User{}, Script: &v1.JobScript{}, Gpus: []int32{3, 5}}
+	launch := &v1.JobLaunch{Job: &v1.Job{Id: 7, Spec: &v1.JobSpec{WorkDir: dir, Container: "/images/job.tar"}}, User: &v1.User{}, Script: &v1.JobScript{}, Gpus: []int32{3, 5}}
 	var addresses []string
 	var listeners []net.Listener
 	for i, n := range tasks {
@@ -58,7 +58,7 @@ func startJob(t *testing.T, tasks ...int32) func(options, script, stdin string) 
 			share.Named["gpu/"+kind]++
 		}
 	}
-	children, agent := reapChildren(t), startAgent(t, &recordingAgent{})
+	children, agent := reapChildren(t), startAgent(t, &recordingAgent{extraJobs: []*v1.Job{launch.Job}})
 	for i, l := range listeners {
 		own := proto.CloneOf(launch)
 		own.Share, own.GpuTypes = int32(i), gpuTypes[i%3]
@@ -270,5 +270,18 @@ func TestStepsWaitForFreeCPUs(t *testing.T) {
 	want := "logs/7.0_0:ok\nlogs/7.1_0:ok\nlogs/7.2_0:ok\nlogs/7.3_0:ok\n"
 	if out, _ := srun("-n1", "grep . logs/*", ""); out != want {
 		t.Errorf("got\n%swant\n%s", out, want)
+	}
+}
+
+func TestStepCannotHaveAnotherContainerThanItsJob(t *testing.T) {
+	testenv.Needs(t, testenv.Shell)
+	srun := startJob(t, 1)
+	for options, want := range map[string]string{
+		"--container /images/job.tar":   "ran\n",
+		"--container /images/other.tar": "a step cannot have another root file system than its job 7",
+	} {
+		if out, code := srun(options, "echo ran", ""); (code == 0) != (out == "ran\n") || !strings.Contains(out, want) {
+			t.Errorf("srun %s: exit %d with %q, want %q", options, code, out, want)
+		}
 	}
 }
