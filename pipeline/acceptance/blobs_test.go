@@ -72,3 +72,22 @@ func TestMisuseOfBlobsAndAnnotations(t *testing.T) {
 	}
 	run(t, t.TempDir(), annotations+")\n\n"+out).wantError(t, "only a cluster has table system.annotations")
 }
+
+func TestModelGetsNoBinaryValues(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "img/a.png", "\x89PNG")
+	write(t, dir, "p.md", "Label it.")
+	write(t, dir, "label.yaml", "{apiVersion: v3.1.0, kind: DataContract, schema: [{name: c, properties: [{name: label, logicalType: string}]}]}")
+	const ask = `@llm("mock:m", prompt="p.md", input=[content], output="label.yaml", budget="100 tokens")`
+	for before, isRefused := range map[string]bool{
+		"": true,
+		sqlStep("SELECT [{'image': content}] AS content FROM src"):       true,
+		sqlStep("SELECT decode(content, 'replace') AS content FROM src"): false,
+		`@step("derive", content="string(content)")`:                     false,
+	} {
+		write(t, dir, "p.dsl", sourceAndStep("img/*.png", ", format=blob", before+"\n\n"+ask))
+		if diags := warnings(t, dir); strings.Contains(diags, "holds binary values") != isRefused || !isRefused && diags != "" {
+			t.Errorf("%s: unexpected diagnostics %q", before, diags)
+		}
+	}
+}

@@ -14,9 +14,12 @@ import (
 	"github.com/runink/runink/internal/llmhost"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/pipeline/sql"
 )
 
 // maxPrompt is the maximum size of a prompt file in bytes. The prompt is embedded in the plan.
@@ -57,6 +60,7 @@ func (s *scenario) checkLLMStep(b *graph.Block) {
 		return
 	}
 	l.Input = s.parseColumnList(b, b.InSchema, input.Value)
+	s.checkPromptTypes(b, input.Value)
 	s.checkPromptPII(b, input.Value)
 	s.setAnnotationKey(b, head, l.Input)
 	if b.AnswerSchema != nil {
@@ -192,6 +196,16 @@ func (s *scenario) loadPrompt(l *plan.LLM, v lang.Value, input []string) {
 	if promptErr, ok := errors.AsType[*llm.PromptError](llm.CheckPrompt(l.Prompt, input)); ok {
 		s.Diags.Add(lang.CodeField, plan.Pos{File: v.Text, Line: promptErr.Line, Col: promptErr.Col}, 2, "%s", promptErr.Msg).
 			Note("the step is at %s", v.Pos).WithHint("write instructions for the model, and use {{column}} only for columns that are listed in input=")
+	}
+}
+
+// checkPromptTypes rejects binary input columns, because the model would get their hexadecimal text.
+func (s *scenario) checkPromptTypes(b *graph.Block, input lang.Value) {
+	for _, v := range input.Elems() {
+		if f := b.InSchema.Field(v.Text); f != nil && sql.FieldType(f, b.InputShape).Contains(types.BinaryKind) {
+			s.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "column %q holds binary values, but @llm sends only text to the model, and no images or documents", f.Name).
+				WithHint("extract the text first, with decode(…) in a SQL step or with a Python step; to send the hexadecimal digits, derive string(%s)", expr.QuoteColumn(f.Name))
+		}
 	}
 }
 
