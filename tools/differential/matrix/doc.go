@@ -6,5 +6,8 @@
 // calls from the signatures in the databases' catalogs (catalog.go), and tries them until a database answers. Each
 // engine then evaluates all cases of a call in one query, and judge.go compares the answers.
 //
+// Calls that mix a literal with several types (mixed.go), and those whose text is the subject (written.go), have
+// generators of their own.
+//
 // The calls of an operation depend only on its name and the seed, so a new function does not change other calls.
 package matrix

@@ -35,10 +35,18 @@ type requirement struct {
 	domain   *domain
 	position int     // modulo the number of arguments
 	others   *domain // of all other arguments; nil draws them
+	isMixed  bool    // see mixedCall; it replaces the other fields
 }
 
 // call draws a call, which the databases may refuse.
 func (g generator) call(op *operation, required requirement) *call {
+	if op.write != nil {
+		text := op.write(g)
+		return &call{op: op, template: values.Value{DuckDB: text, Postgres: text}}
+	}
+	if required.isMixed {
+		return g.mixedCall(op)
+	}
 	s := pick(g, op.signatures)
 	c := &call{op: op, template: s.template, shape: s.shape}
 	candidates := filter(g.domains, func(d *domain) bool { return d.suits(op) })

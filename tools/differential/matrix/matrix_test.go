@@ -82,7 +82,7 @@ func runMatrix(t *testing.T, r *runner) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := slices.Concat(grammar, functions)
+	all := slices.Concat(grammar, functions, writtenOperations())
 	if r.inPostgres {
 		all = filter(all, func(op *operation) bool { return op.inPostgres || slices.Contains(grammar, op) })
 		all = append(all, quotientOfSum())
@@ -101,19 +101,38 @@ func runMatrix(t *testing.T, r *runner) {
 	t.Log(&r.report)
 }
 
-// callsPerRound favours the operators, which accept far more combinations of types than a function.
+// callsPerRound favours the operators, which accept far more combinations of types than a function, and the operations
+// whose calls have only one case.
 func callsPerRound(op *operation) uint64 {
-	if strings.HasPrefix(op.name, "op_") {
+	switch {
+	case op.write != nil:
+		return 48
+	case strings.HasPrefix(op.name, "op_"):
 		return 4
 	}
 	return 1
 }
 
+// mixedSeed is a bit in the seed of each mixed call, so that RUNINK_CALLS can repeat it.
+const mixedSeed = 1 << 31
+
+// seedsOfRound returns the seeds of an operation's calls in one round.
+func seedsOfRound(op *operation, round uint64) (seeds []uint64) {
+	const mixedCalls = 12
+	for i := range callsPerRound(op) {
+		seeds = append(seeds, round*callsPerRound(op)+i)
+	}
+	for i := uint64(0); i < mixedCalls && mixedForms[op.name] != nil; i++ {
+		seeds = append(seeds, mixedSeed+round*mixedCalls+i)
+	}
+	return seeds
+}
+
 func runBriefly(t *testing.T, r *runner, operations []*operation) {
 	r.casesPerCall = 7
 	for _, op := range operations {
-		for seed := range callsPerRound(op) {
-			if err := r.run(t.Context(), op, seed, requirement{}); err != nil {
+		for _, seed := range seedsOfRound(op, 0) {
+			if err := r.run(t.Context(), op, seed, requirement{isMixed: seed&mixedSeed != 0}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -137,8 +156,8 @@ func runLong(t *testing.T, r *runner, operations []*operation) {
 	allTypes := len(types) == len(r.domains)
 	reported := map[known.Class]bool{}
 	run := func(op *operation, seed uint64) {
-		var required requirement
-		if seed%2 == 1 || !allTypes {
+		required := requirement{isMixed: seed&mixedSeed != 0}
+		if !required.isMixed && op.write == nil && (seed%2 == 1 || !allTypes) {
 			types := types
 			if allTypes {
 				types = filter(types, func(d *domain) bool { return d.suits(op) })
@@ -164,8 +183,8 @@ func runLong(t *testing.T, r *runner, operations []*operation) {
 	}
 	for round := uint64(0); r.report.cases < cases; round++ {
 		for _, op := range operations {
-			for i := range callsPerRound(op) {
-				run(op, first<<32+round*callsPerRound(op)+i)
+			for _, seed := range seedsOfRound(op, round) {
+				run(op, first<<32+seed)
 			}
 		}
 	}
@@ -183,7 +202,7 @@ func runPairs(t *testing.T, r *runner, operations []*operation) {
 			for _, other := range filter(r.domains, suits) {
 				for position := range 2 {
 					seed++
-					if err := r.run(t.Context(), op, seed, requirement{one, position, other}); err != nil {
+					if err := r.run(t.Context(), op, seed, requirement{domain: one, position: position, others: other}); err != nil {
 						t.Fatal(err)
 					}
 				}

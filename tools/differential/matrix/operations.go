@@ -24,6 +24,8 @@ type operation struct {
 	signatures []signature
 	volatile   bool
 	inPostgres bool // its catalog has the function, or its parser may
+	// write draws an expression without arguments. An operation that has it has no signatures.
+	write func(generator) string
 }
 
 // signature is one way to write an operation.

@@ -44,7 +44,7 @@ func (r *runner) run(ctx context.Context, op *operation, seed uint64, required r
 	var inner []input
 	for result.status == answered {
 		inner, err = r.check(ctx, c, g.cases(c, inner, r.casesPerCall))
-		if err != nil || len(inner) == 0 || c.shape != scalar || c.op.volatile || g.IntN(2) == 0 {
+		if err != nil || len(inner) == 0 || c.shape != scalar || c.op.volatile || op.write != nil || required.isMixed || g.IntN(2) == 0 {
 			return err
 		}
 		c, result, err = r.nest(ctx, g, c, result.typ)
