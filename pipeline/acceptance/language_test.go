@@ -57,9 +57,7 @@ func TestDefaultReadingsAndTheirOptions(t *testing.T) {
 		"object as written":          {"", "in.xml", titles, ", as_written=[t]", "", `{"t":"x"} {"t":{"id":1,"text":"y"}}`, ""},
 		"empty partition":            {"", "shop=/in.csv", "a\n1\n", ", hive_partitioning=true", "", `{"a":1,"shop":""}`, ""},
 		"null partition":             {"", "shop=/in.csv", "a\n1\n", `, hive_partitioning=true, null=[""]`, "", `{"a":1,"shop":null}`, ""},
-		"quoted parameter":           {day, "in.csv", nulls, "", query("'${day}'"), `{"v":"${day}"}`, "day is not substituted"},
-		"parameter in a pattern":     {day, "in.csv", nulls, "", query("E'%${day}%'"), `{"v":"%${day}%"}`, "day is not substituted"},
-		"dollar-quoted parameter":    {day, "in.csv", nulls, "", query("$q$ ${day}$q$"), `{"v":" ${day}"}`, "day is not substituted"},
+		"characters of a parameter":  {day, "in.csv", nulls, "", query("'$' || '{day}'"), `{"v":"${day}"}`, ""},
 		"no quoted parameter":        {day, "in.csv", nulls, "", query("${day} || '${other}' /* '${day}' */"), `{"v":"x${other}"}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -106,5 +104,13 @@ func TestNameAndLanguageAnnotations(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", formatted, got, want)
 		}
+	}
+}
+
+func TestParameterInsideAStringIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in.csv", "c\nx\n")
+	for _, condition := range []string{"c = '${c}'", "c LIKE E'%${c}%'", "c IN ('a', $q$ ${c}$q$)", "regexp_matches(c, '^${c}')"} {
+		run(t, dir, `@param("c", default=x)`+sourceAndStep("in.csv", "", sqlStep("FROM src WHERE "+condition))).wantError(t, "c is not substituted inside a string")
 	}
 }

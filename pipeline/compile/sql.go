@@ -16,7 +16,6 @@ import (
 	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/operator/series"
 	"github.com/runink/runink/pipeline/sql"
-	"github.com/runink/runink/pipeline/sql/sqltext"
 )
 
 // A SQL step is replaced with the built-in steps that package sql translates it into, and with a source for each call
@@ -60,7 +59,6 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	if !x.checkAnnotations() || !x.parseAliases() || !x.load() {
 		return
 	}
-	x.warnOfQuotedParams()
 	var disabled []rules.Rule
 	if s.query != nil {
 		disabled = s.query.DisabledRules
@@ -98,16 +96,6 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	s.connectBlock(b, nil, new(int))
 	b.SetQueryText(x.text)
 	x.markExcluding(steps)
-}
-
-// warnOfQuotedParams warns of '${name}', which tools that use text templates would substitute.
-func (x *expansion) warnOfQuotedParams() {
-	for _, p := range x.Params() {
-		for _, at := range sqltext.QuotedParameters(x.text, p.Name) {
-			x.s.Diags.Add(lang.CodeParam, x.pos(at), len("${}")+len(p.Name), "parameter %s is not substituted inside a string", p.Name).Warn().
-				WithHint("write ${%s} without quotes, or concatenate it: '…' || ${%[1]s}", p.Name)
-		}
-	}
 }
 
 func (x *expansion) checkAnnotations() (ok bool) {

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -85,6 +86,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 		if e.Postgres && n.Kind == syntax.Number {
 			return postgresLiteral(n.Text, at)
 		}
+		e.refuseQuotedParam(n)
 		return literalOf(n)
 	case *syntax.Name:
 		return e.column(n)
@@ -184,6 +186,19 @@ func (e *exprBinder) bindOr(n syntax.Expr, missing *logical.Expr) *logical.Expr 
 		return missing
 	}
 	return e.bind(n)
+}
+
+// refuseQuotedParam refuses '${name}', which tools that use text templates would substitute.
+func (b *binder) refuseQuotedParam(n *syntax.Literal) {
+	if n.Kind != syntax.String || !strings.Contains(n.Text, "${") {
+		return
+	}
+	for _, p := range b.catalog.Params() {
+		if strings.Contains(n.Text, "${"+p.Name+"}") {
+			hint := fmt.Sprintf("write ${%s} without quotes, or concatenate it: '…' || ${%[1]s}; for these very characters, write '$' || '{%[1]s}'", p.Name)
+			fail(n.Pos(), hint, "parameter %s is not substituted inside a string", p.Name)
+		}
+	}
 }
 
 func literalOf(n *syntax.Literal) *logical.Expr {

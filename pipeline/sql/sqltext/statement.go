@@ -26,16 +26,6 @@ func IsEmpty(text string) bool {
 	return true
 }
 
-// QuotedParameters returns the offset of each ${name} inside a string, where it is not a parameter.
-func QuotedParameters(text, name string) (offsets []int) {
-	for t := range scan(text) {
-		if at := strings.Index(t.text, "${"+name+"}"); t.kind == literal && at >= 0 {
-			offsets = append(offsets, t.start+at)
-		}
-	}
-	return offsets
-}
-
 // HasParameters reports whether text contains ${name} outside strings and comments.
 func HasParameters(text string) bool {
 	return slices.ContainsFunc(code(text), func(t token) bool { return t.kind == parameter })
