@@ -10,8 +10,10 @@ import (
 
 // adapt gives NULL, an empty list or a string literal the type of the value that it is used with. A text parameter adapts
 // only to the types for which there are no parameters.
-func adapt(s, other *logical.Expr) *logical.Expr {
-	switch to := other.Type; {
+func adapt(s, other *logical.Expr) *logical.Expr { return adaptTo(s, other.Type) }
+
+func adaptTo(s *logical.Expr, to types.Type) *logical.Expr {
+	switch {
 	case s.Type == types.Null:
 		return null(logical.OrInt(to), s.At)
 	case isEmptyList(s) && to.Kind == types.ListKind:
@@ -40,13 +42,33 @@ func hasOwnType(s *logical.Expr) bool {
 	return s.Type != types.Null && s.Op != logical.OpText && !isTextParam(s) && !isEmptyList(s)
 }
 
-// adaptAll gives the values without a type of their own that of the first value that has one.
+// adaptAll gives the values without a type of their own the common type of the others.
 func adaptAll(list []*logical.Expr) []*logical.Expr {
-	i := slices.IndexFunc(list, hasOwnType)
-	if i < 0 {
+	typ := ownTypeOf(list)
+	if typ == types.Null {
 		return list
 	}
-	return mapAll(list, func(s *logical.Expr) *logical.Expr { return adapt(s, list[i]) })
+	return mapAll(list, func(s *logical.Expr) *logical.Expr { return adaptTo(s, typ) })
+}
+
+// ownTypeOf returns the common type of the values that have a type of their own. It skips those that do not fit the
+// earlier ones, which the caller reports.
+func ownTypeOf(list []*logical.Expr) (typ types.Type) {
+	for _, s := range list {
+		if common, ok := commonType(typ, s.Type); ok && hasOwnType(s) {
+			typ = common
+		}
+	}
+	return typ
+}
+
+// adaptTimes is like adaptAll, but only for dates and timestamps, whose literals lose a part in a narrower type. It is for
+// the operators that compare their values in pairs.
+func adaptTimes(list []*logical.Expr) []*logical.Expr {
+	if !ownTypeOf(list).HasDate() {
+		return list
+	}
+	return adaptAll(list)
 }
 
 // unify converts values to their common type.

@@ -72,6 +72,11 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	switch n := len(args); {
 	case (name == "extract" || name == "date_trunc" || name == "date_diff") && n > 1 && args[0].Op != logical.OpText:
 		return byComputedPart(at, name, args)
+	case (name == "to_date" || name == "to_timestamp") && n == 2:
+		args = mapAll(args, unpadded)
+		if c, _ := resolve(name, types.Null, args); c != nil { // A mismatch is reported under the written name.
+			return call(at, "$parse_"+strings.TrimPrefix(name, "to_"), args...)
+		}
 	case name == "extract" && n == 2:
 		return scalarCall(at, datePart(args[0]), args[1:])
 	case (name == "day" || name == "hour") && n == 1 && args[0].Type == types.Duration && !isTimeDifference(args[0]):

@@ -149,10 +149,14 @@ func withMemberCasts(x syntax.Expr, t *syntax.Type, isTry bool) syntax.Expr {
 	f = new(*f)
 	f.Args = mapAll(f.Args, func(arg syntax.Expr) syntax.Expr {
 		m, ok := arg.(*syntax.NamedArg)
-		if !ok || !slices.Contains(t.Labels, m.Name) {
+		if !ok {
 			return arg
 		}
-		return &syntax.NamedArg{At: m.At, Name: m.Name, X: &syntax.Cast{At: m.At, X: m.X, Type: t.Of[slices.Index(t.Labels, m.Name)], Try: isTry}}
+		i := slices.IndexFunc(t.Labels, func(label string) bool { return strings.EqualFold(label, m.Name) })
+		if i < 0 {
+			return arg
+		}
+		return &syntax.NamedArg{At: m.At, Name: m.Name, X: &syntax.Cast{At: m.At, X: m.X, Type: t.Of[i], Try: isTry}}
 	})
 	return f
 }

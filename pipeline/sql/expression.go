@@ -139,7 +139,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	case *syntax.List:
 		return makeList(at, e.bindAll(n.Elements), types.Null)
 	case *syntax.Member:
-		return member(at, e.bind(n.X), n.Name.Name)
+		return member(at, e.bind(n.X), n.Name.Spelling)
 	case *syntax.Index:
 		if isRow(n.X) {
 			return e.nthMember(n.X, n.Key)
@@ -219,7 +219,7 @@ func (e *exprBinder) column(ref *syntax.Name) *logical.Expr {
 	table, path := e.scope.cutTable(ref)
 	s := e.columnOrAlias(at, table, path[0])
 	for _, m := range path[1:] {
-		s = member(at, s, m.Name)
+		s = member(at, s, m.Spelling)
 	}
 	return s
 }
@@ -351,7 +351,11 @@ func (e *exprBinder) caseExpr(n *syntax.Case) *logical.Expr {
 }
 
 func (e *exprBinder) between(n *syntax.Between) *logical.Expr {
-	x, low, high := e.bind(n.X), e.bind(n.Low), e.bind(n.High)
+	values := e.bindAll([]syntax.Expr{n.X, n.Low, n.High})
+	if !e.Postgres { // PostgreSQL types the two comparisons separately.
+		values = adaptTimes(values)
+	}
+	x, low, high := values[0], values[1], values[2]
 	within := func(low, high *logical.Expr) *logical.Expr {
 		return logical.And(e.comparison(n.Pos(), ">=", x, low), e.comparison(n.Pos(), "<=", x, high))
 	}

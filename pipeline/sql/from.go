@@ -185,10 +185,11 @@ func (b *binder) read(f *syntax.Call) query {
 		if !ok {
 			fail(n.Pos(), hint, "an option of read needs a name")
 		}
+		key := strings.ToLower(arg.Name)
 		if values, ok := arg.X.(*syntax.List); ok {
-			options = append(options, list(arg.Name, mapAll(values.Elements, literal)))
+			options = append(options, list(key, mapAll(values.Elements, literal)))
 		} else {
-			options = append(options, Arg{Key: arg.Name, Value: literal(arg.X)})
+			options = append(options, Arg{Key: key, Value: literal(arg.X)})
 		}
 	}
 	return b.scanQuery(f.Pos(), b.readFile(literal(f.Args[0]), options, f.Pos()))

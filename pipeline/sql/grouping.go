@@ -133,10 +133,12 @@ func (g *groupBy) sets(item syntax.Expr) []groupingSet {
 		} else if g.results.Touches(key) {
 			fail(item.Pos(), "remove it from GROUP BY", "an aggregate or window function is not allowed in GROUP BY")
 		}
-		if !slices.ContainsFunc(g.keys, isSameKey(key)) {
+		i := g.find(key)
+		if i < 0 || g.areDifferentTargets(key, g.keys[i]) {
+			i = len(g.keys)
 			g.keys = append(g.keys, key)
 		}
-		return []groupingSet{{slices.IndexFunc(g.keys, isSameKey(key))}}
+		return []groupingSet{{i}}
 	}
 	sets := []groupingSet{nil}
 	for i, part := range set.Items {
@@ -156,6 +158,57 @@ func (g *groupBy) sets(item syntax.Expr) []groupingSet {
 // in a subtotal.
 func isSameKey(s *logical.Expr) func(*logical.Expr) bool {
 	return func(t *logical.Expr) bool { return s.Equal(t) && (!s.Constant || s.At == t.At) }
+}
+
+// find returns the index of the key that s repeats, or -1. Among equal keys, it prefers the one that is written in the
+// same place, and then the last.
+func (g *groupBy) find(s *logical.Expr) int {
+	found := -1
+	for i, key := range g.keys {
+		if isSameKey(s)(key) && (found < 0 || g.keys[found].At != s.At) {
+			found = i
+		}
+	}
+	return found
+}
+
+// areDifferentTargets reports whether two equal values are different items of the select list. Those are different
+// keys, so that a grouping set can omit one of them.
+func (g *groupBy) areDifferentTargets(a, b *logical.Expr) bool {
+	isTarget := func(s *logical.Expr) bool {
+		return slices.ContainsFunc(g.targets, func(t target) bool { return t.value.At == s.At && t.value.Equal(s) })
+	}
+	return hasGroupingSets(g.stmt.GroupBy) && a.At != b.At && isTarget(a) && isTarget(b)
+}
+
+func hasGroupingSets(items []syntax.Expr) bool {
+	return slices.ContainsFunc(items, func(item syntax.Expr) bool {
+		_, ok := item.(*syntax.GroupingSets)
+		return ok
+	})
+}
+
+// withOwnColumns returns a FROM clause in which no two names share a column, because a grouping set may omit only one of
+// them. The sides of USING still share the merged column.
+func withOwnColumns(at offset, from source) source {
+	from.columns = slices.Clone(from.columns)
+	var earlier []*logical.Column
+	for i, c := range from.columns {
+		if !c.qualifiedOnly {
+			from.rel, from.columns[i].column = unlike(at, earlier, from.rel, c.column)
+			earlier = append(earlier, c.column)
+		}
+	}
+	return from
+}
+
+// unlike returns c, or a copy of it if it is among the others.
+func unlike(at offset, others []*logical.Column, rel logical.Relation, c *logical.Column) (logical.Relation, *logical.Column) {
+	if !slices.Contains(others, c) {
+		return rel, c
+	}
+	rel, copies := logical.Extend(rel, logical.ColumnRef(c, at))
+	return rel, copies[0]
 }
 
 // asSelected returns the item of the select list, or else the key, that a constant names or repeats.
@@ -184,13 +237,16 @@ func (e *exprBinder) group(items []syntax.Expr, rel logical.Relation, targets []
 		sets = slices.CompactFunc(sets, slices.Equal)
 	}
 	rel, keys := compute(rel, g.keys...)
+	for i := range keys {
+		rel, keys[i] = unlike(at, keys[:i], rel, keys[i])
+	}
 	for i := range calls {
 		rel, calls[i].Args = unnest(rel, calls[i].Args...)
 	}
 	groupable(at, keys)
 	above := func(v *logical.Expr) *logical.Expr {
 		v = v.Rewrite(func(part *logical.Expr) *logical.Expr {
-			if i := slices.IndexFunc(g.keys, isSameKey(part)); i >= 0 && (!part.Constant || len(sets) > 1 || part == g.keys[i]) {
+			if i := g.find(part); i >= 0 && (!part.Constant || len(sets) > 1 || part == g.keys[i]) {
 				return logical.ColumnRef(keys[i], part.At)
 			}
 			return nil
@@ -235,7 +291,7 @@ func (g *groupBy) subtotals(a *logical.Aggregate, sets []groupingSet) logical.Re
 
 // keyIndex returns the key that an argument of GROUPING names.
 func (g *groupBy) keyIndex(arg *logical.Expr) int {
-	i := slices.IndexFunc(g.keys, isSameKey(g.asSelected(arg)))
+	i := g.find(g.asSelected(arg))
 	if i < 0 {
 		fail(arg.At, "add it to GROUP BY", "an argument of GROUPING is not a key")
 	}

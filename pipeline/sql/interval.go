@@ -166,7 +166,7 @@ func intervalCounts(n syntax.Expr) (counts []unitCount) {
 	params := []string{"years", "months", "weeks", "days", "hours", "mins", "secs"}
 	for i, n := range f.Args {
 		if named, ok := n.(*syntax.NamedArg); ok {
-			i, n = slices.Index(params, named.Name), named.X
+			i, n = slices.Index(params, strings.ToLower(named.Name)), named.X
 		}
 		if i < 0 || i >= len(params) {
 			fail(n.Pos(), "the parameters are "+strings.Join(params, ", "), "make_interval has no such parameter")

@@ -76,7 +76,8 @@ func (b *binder) inValues(at offset, value *logical.Expr, list []*logical.Expr) 
 	if value.Op == logical.OpText && slices.ContainsFunc(list, func(s *logical.Expr) bool { return s.Op == logical.OpText }) {
 		list = adaptAll(list)
 	}
-	return in(at, value, list)
+	all := adaptTimes(append([]*logical.Expr{value}, list...))
+	return in(at, all[0], all[1:])
 }
 
 // in is IN with a list. The engine looks up the constants in a set.

@@ -19,6 +19,9 @@ func (b *binder) query(q *syntax.Query, outer *scope, with *withQuery) query {
 	switch body := q.Body.(type) {
 	case *syntax.Select:
 		from := b.from(body.From, at, outer, with)
+		if hasGroupingSets(body.GroupBy) {
+			from = withOwnColumns(at, from)
+		}
 		e := &exprBinder{binder: b, scope: &scope{columns: from.columns, outer: outer}, with: with, stmt: *body}
 		return e.selectFrom(q, from.rel)
 	case *syntax.SetOperation:

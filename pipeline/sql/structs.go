@@ -63,7 +63,20 @@ func (e *exprBinder) namedValue(n syntax.Expr) target {
 	if named, ok := n.(*syntax.NamedArg); ok {
 		return target{named.Name, e.bind(named.X)}
 	}
-	return target{e.defaultName(n), e.bind(n)}
+	return target{e.memberName(n), e.bind(n)}
+}
+
+// memberName is like defaultName, but a member keeps its written case.
+func (e *exprBinder) memberName(node syntax.Expr) string {
+	switch n := node.(type) {
+	case *syntax.Member:
+		return n.Name.Spelling
+	case *syntax.Name:
+		if _, path := e.scope.cutTable(n); len(path) > 1 {
+			return path[len(path)-1].Spelling
+		}
+	}
+	return e.defaultName(node)
 }
 
 func (t target) hasNameOf(other target) bool { return strings.EqualFold(t.name, other.name) }

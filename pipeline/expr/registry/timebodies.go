@@ -54,6 +54,9 @@ func addTimeBodies(t table) {
 	t.addDirect("strftime to_char", text, anyTime, text)
 	t.add("strftime", takes(text, anyTime).inlines(text, "sql_strftime({1}, {0})"))
 	t.add("to_date", takes(text, text).inlines(types.Date, "date(sql_to_timestamp({0}, {1}))"))
+	// The binder calls these in place of to_timestamp and to_date with a format, which keep the meaning that stored plans need.
+	t.add("$parse_timestamp", takes(text, text).inlines(types.TimestampTZ, direct("parse_time")))
+	t.add("$parse_date", takes(text, text).inlines(types.Date, "date(sql_parse_time({0}, {1}))"))
 	t.add("try_strptime", takes(text, text).inlines(types.Timestamp, "(len({0}) >= 0 ? sql_try(sql_strptime({0}, {1})) : nil)"))
 
 	t.add("time_bucket date_bin", takes(duration, anyTime, anyTime).inlines(anyTime, direct("date_bin")))

@@ -32,8 +32,9 @@ func timeFunctions() map[string]*Func {
 		"iso_text":     {"w>t", TakesInfinity, nil, func(c *Call) { c.setText(stored.Format(types.Timestamp, c.time(0))) }},
 		"strftime":     {"wt>t", TakesInfinity, percentFormat, strftime},
 		"to_char":      {"wt>t", 0, templateFormat, formatTime},
-		"strptime":     {"tt>w", CanFail, forParsing(percentFormat), func(c *Call) { parseTime(c, 1900) }},
-		"to_timestamp": {"tt>w", CanFail, forParsing(templateFormat), func(c *Call) { parseTime(c, 0) }},
+		"strptime":     {"tt>w", CanFail, forParsing(percentFormat), percentConventions.parse},
+		"to_timestamp": {"tt>w", CanFail, forParsing(templateFormat), storedConventions.parse},
+		"parse_time":   {"tt>w", CanFail, forParsing(templateFormat), templateConventions.parse},
 	}
 }
 

@@ -253,14 +253,31 @@ func (f *field) parse(s string) (value int, rest string, ok bool) {
 	return 0, s, false
 }
 
-func parseTime(c *Call, defaultYear int) {
-	v := [zoneOffset + 1]int{year: defaultYear, month: 1, dayOfMonth: 1, shortYear: -1, afternoon: -1}
+// conventions complete a time whose format omits something.
+type conventions struct {
+	defaultYear    int
+	firstShortYear int  // two digits mean one of the 100 years from this one
+	assumesAM      bool // without AM or PM, 12 on a clock of 12 hours is midnight
+}
+
+var (
+	percentConventions  = conventions{defaultYear: 1900, firstShortYear: 1969}
+	templateConventions = conventions{firstShortYear: 1970, assumesAM: true}
+	// storedConventions are those of sql_to_timestamp, which only stored plans call.
+	storedConventions = conventions{firstShortYear: 1969}
+)
+
+func (k conventions) parse(c *Call) {
+	v := [zoneOffset + 1]int{year: k.defaultYear, month: 1, dayOfMonth: 1, shortYear: -1, afternoon: -1}
 	rest, ok, fields := strings.TrimSpace(c.text(0)), true, c.prepared.([]field)
 	for i := 0; ok && i < len(fields); i++ {
 		v[fields[i].part], rest, ok = fields[i].parse(rest)
 	}
 	if v[shortYear] >= 0 {
-		v[year] = 1969 + (v[shortYear]+31)%100
+		v[year] = k.firstShortYear + (v[shortYear]+2000-k.firstShortYear)%100
+	}
+	if k.assumesAM && v[hour12] > 0 {
+		v[afternoon] = max(v[afternoon], 0)
 	}
 	if v[hour] = cmp.Or(v[hour12], v[hour]); v[afternoon] >= 0 {
 		v[hour], ok = v[hour]%12+12*v[afternoon], ok && v[hour] <= 12

@@ -227,7 +227,7 @@ type (
 		Value, List, Condition Expr
 	}
 
-	// NamedArg is the argument Name => X.
+	// NamedArg is the argument Name => X. Name has its written case, because it may become the name of a member.
 	NamedArg struct {
 		At
 		Name string

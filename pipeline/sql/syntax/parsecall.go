@@ -82,7 +82,7 @@ func (p *parser) argument() Expr {
 		return p.expr()
 	}
 	name := p.label()
-	return &NamedArg{name.At, name.Name, p.exprAfter(":=")}
+	return &NamedArg{name.At, name.Spelling, p.exprAfter(":=")}
 }
 
 func (p *parser) nullTreatment(c *Call) {
