@@ -3,9 +3,11 @@ package placement
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 )
@@ -74,9 +76,20 @@ func orderDependence(b *graph.Block) string {
 	}
 	props := b.Properties()
 	for _, e := range b.Step.Exprs {
-		if name, _, _, _, _ := operator.SplitCall(e.Expr); slices.Contains(props.OrderedCalls, name) {
+		if name, _, _, _, _ := operator.SplitCall(e.Expr); slices.Contains(props.OrderedCalls, name) && !mayBreakTiesFreely(b, e) {
 			return name + "()"
 		}
 	}
 	return props.OrderDependence
+}
+
+// mayBreakTiesFreely reports whether e is a min_by or max_by for which any of the tied rows is right. SQL promises no
+// particular row. In built-in steps, the compiler adds such calls to choose a value by its own sort key.
+func mayBreakTiesFreely(b *graph.Block, e plan.Named) bool {
+	call, ok := expr.SplitCall(e.Expr)
+	if !ok || call.Name != "min_by" && call.Name != "max_by" || len(call.Args) != 2 {
+		return false
+	}
+	value, key := call.Args[0].Text, call.Args[1].Text
+	return b.Step.SQL || b.RestoredKeys[key] == e.Name || strings.HasPrefix(key, expr.SortKey+"("+value+",")
 }
