@@ -17,6 +17,26 @@ import (
 // defaultAhead is the default limit on how far in the future a row's event time may be.
 const defaultAhead = time.Hour
 
+// defaultJump returns how far one row may advance the watermark if @window has no jump=. It must be more than the ordinary
+// gaps of a stream, which would otherwise delay its results. The length of a window is a clue to those gaps.
+func defaultJump(w *graph.Window) time.Duration {
+	if w.Size == 0 {
+		return w.Lateness + time.Hour
+	}
+	return w.Lateness + max(2*w.Size, 15*time.Minute)
+}
+
+// parseJump parses jump=, which may be nil.
+func (s *scenario) parseJump(a *lang.Arg) *time.Duration {
+	switch {
+	case a == nil:
+		return nil
+	case a.Value.Text == "off":
+		return new(time.Duration)
+	}
+	return new(s.parseDuration(a, time.Millisecond, 0))
+}
+
 func (s *scenario) parseDuration(a *lang.Arg, minimum, fallback time.Duration) time.Duration {
 	if a == nil {
 		return fallback
@@ -68,7 +88,7 @@ func (s *scenario) parseWindow(b *graph.Block) {
 	}
 	a := all[0]
 	w := &graph.Window{AST: a, Idle: s.parseDuration(a.Arg("idle"), time.Second, 0), Ahead: s.parseDuration(a.Arg("ahead"), 0, defaultAhead)}
-	w.Jump = s.parseDuration(a.Arg("jump"), time.Millisecond, 0)
+	w.Jump = s.parseJump(a.Arg("jump"))
 	b.Window, w.Lateness = w, s.parseDuration(a.Arg("lateness"), 0, 0)
 	invalid := func(format string, args ...any) *lang.Diagnostic {
 		return s.Diags.Add(lang.CodeValue, a.Pos, a.Width(), format, args...)
@@ -296,7 +316,8 @@ func (s *scenario) setEventTime(producer *graph.Block, column string, w *graph.W
 	}
 	c := source.Flow.EventTime
 	if c == nil {
-		source.Flow.EventTime = &plan.EventTime{Block: producer.Name, Column: column, Idle: w.Idle, MaxAhead: w.Ahead, MaxJump: w.Jump}
+		source.Flow.EventTime = &plan.EventTime{Block: producer.Name, Column: column, Idle: w.Idle, MaxAhead: w.Ahead, MaxJump: defaultJump(w)}
+		s.setJump(source, w)
 		return
 	}
 	if c.Block != producer.Name || c.Column != column {
@@ -306,10 +327,22 @@ func (s *scenario) setEventTime(producer *graph.Block, column string, w *graph.W
 	if c.Idle != 0 && w.Idle != 0 && c.Idle != w.Idle {
 		s.Diags.Add(lang.CodeStreaming, w.AST.Pos, w.AST.Width(), "source %s already has idle=%s", source.Name, c.Idle).WithHint("use the same value, or omit it here")
 	}
-	if c.MaxJump != 0 && w.Jump != 0 && c.MaxJump != w.Jump {
-		s.Diags.Add(lang.CodeStreaming, w.AST.Pos, w.AST.Width(), "source %s already has jump=%s", source.Name, c.MaxJump).WithHint("use the same value, or omit it here")
+	c.Idle, c.MaxAhead = cmp.Or(c.Idle, w.Idle), max(c.MaxAhead, w.Ahead)
+	s.setJump(source, w)
+}
+
+// setJump applies the jump= of one of a source's windows. If none has it, the source gets their smallest default.
+func (s *scenario) setJump(source *graph.Block, w *graph.Window) {
+	c := source.Flow.EventTime
+	switch {
+	case w.Jump == nil && source.JumpArg == nil:
+		c.MaxJump = min(c.MaxJump, defaultJump(w))
+	case w.Jump == nil:
+	case source.JumpArg != nil && c.MaxJump != *w.Jump:
+		s.Diags.Add(lang.CodeStreaming, w.AST.Pos, w.AST.Width(), "source %s already has jump=%s", source.Name, source.JumpArg.Value.Text).WithHint("use the same value, or omit it here")
+	default:
+		c.MaxJump, source.JumpArg = *w.Jump, w.AST.Arg("jump")
 	}
-	c.Idle, c.MaxAhead, c.MaxJump = cmp.Or(c.Idle, w.Idle), max(c.MaxAhead, w.Ahead), cmp.Or(c.MaxJump, w.Jump)
 }
 
 // checkEarlyResults checks that each result of a window with early=true replaces the previous one in every sink.

@@ -292,7 +292,7 @@ var vocabulary = map[string]*annotationSpec{
 			{"lateness", "How long a window stays open after its end. Defaults to 0s"},
 			{"idle", "How long a source must be caught up before time advances without new rows"},
 			{"ahead", "How far in the future a row's timestamp may be. Defaults to 1h"},
-			{"jump", "How far one row may advance the watermark. A row that is further ahead advances it only if the next row is also that far ahead"},
+			{"jump", "How far one row may advance the watermark. A row that is further ahead advances it only if the next row is also that far ahead. Defaults to the lateness plus two window lengths, but at least 15m, or plus 1h without a window length. `off` sets no limit"},
 		},
 	},
 	"checkpoint": {

@@ -59,7 +59,7 @@ func TestTemporalJoinWaitsForVersions(t *testing.T) {
 	s := newPipelineDir(t)
 	s.put("orders/1.jsonl", numbered("a", 5, 10, 25, 100))
 	s.put("prices/1.jsonl", numbered("a", 10))
-	p := s.plan(csvPipeline(`@step("join", from=orders, with=prices, on=key, asof="at >= prices_at", kind=left) @window(time=at, idle=1h)
+	p := s.plan(csvPipeline(`@step("join", from=orders, with=prices, on=key, asof="at >= prices_at", kind=left) @window(time=at, idle=1h, jump=off)
 
 		@step("select", fields=[n, prices_n])`, "orders", "prices"))
 	r := s.start(p, drainOptions)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-const sessionsDSL = `@step("aggregate", key=[key], n="count()", name=counts) @window(session=10s, time=at)
+const sessionsDSL = `@step("aggregate", key=[key], n="count()", name=counts) @window(session=10s, time=at, jump=off)
 
 @sink("file://out.jsonl")`
 

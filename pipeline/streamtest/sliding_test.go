@@ -14,7 +14,7 @@ func TestLateRowCountsInItsOpenSlidingWindows(t *testing.T) {
 		t.Run(fmt.Sprint("held=", held), func(t *testing.T) {
 			t.Parallel()
 			s, b := newPipelineDir(t), newBroker()
-			const window = ` @window(sliding=40s, every=10s, time=at)`
+			const window = ` @window(sliding=40s, every=10s, time=at, jump=off)`
 			p := b.plan(s, `@step("aggregate", key=[key], n="count()", name=counts) @parallel(2)`+window+`
 
 @sink("file://counts.jsonl", name=out)

@@ -259,7 +259,7 @@ func TestRowThatMakesOthersLateIsNamed(t *testing.T) {
 	b.send("in/0", events("a", 1), events("a", 2, 3000), events("a", 3, 4), events("a", 5, 6))
 	o := b.options()
 	o.Log = slog.New(slog.NewTextHandler(log, nil))
-	r := s.start(b.plan(s, countingDSL(""), "in"), o)
+	r := s.start(b.plan(s, countingDSL(", jump=off"), "in"), o)
 	r.await("in", 7)
 	r.end()
 	want := fmt.Sprintf(`row="0 behind 1 at offset %d" column=at value=%s`, len(events("a", 2)), timestampAt(3000))
@@ -269,6 +269,47 @@ func TestRowThatMakesOthersLateIsNamed(t *testing.T) {
 	}
 	if !strings.Contains(got, want) {
 		t.Errorf("got the warnings %s, want %s", got, want)
+	}
+}
+
+func TestOutlierMakesNoRowLateByDefault(t *testing.T) {
+	const day = 24 * 60 * 60
+	for name, seconds := range map[string][]float64{
+		"a day ahead":        {1, day, 2, 302},
+		"half an hour ahead": {1, 1800, 2, 302},
+		"the first row":      {day, 1, 2, 302},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, b := newPipelineDir(t), newBroker()
+			b.send("in/0", events("a", seconds...))
+			r := s.start(b.plan(s, countingDSL(""), "in"), b.options())
+			r.await("in", len(seconds))
+			r.await("counts", 1)
+			r.end()
+			s.wantLines("out.jsonl", countRow("a", 0, 2))
+			s.wantRejected("late", 0)
+		})
+	}
+}
+
+// The compiler keeps the value of such a key with min_by, which otherwise needs its rows in order.
+func TestNestedKeysInParallel(t *testing.T) {
+	const lists = `@step("derive", l="split(key, ',')") @parallel(2)` + "\n\n"
+	for name, step := range map[string]string{
+		"step": `@step("aggregate", key=[l], least="min(l)", name=counts) @window(tumbling=10s, time=at) @parallel(2)`,
+		"query": `@step("sql", name=counts) @parallel(2)` + "\n\"\"\"\n" +
+			"SELECT l, window_start, window_end, min(l) AS least FROM tumble(derive, at, INTERVAL '10 seconds') GROUP BY l, window_start, window_end\n\"\"\"",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, b := newPipelineDir(t), newBroker()
+			b.send("in/0", events("a,b", 1, 2, 3, 12))
+			r := s.start(b.plan(s, lists+step+"\n\n"+`@sink("file://out.jsonl")`, "in"), b.options())
+			r.await("out", 1)
+			r.end()
+			s.wantLines("out.jsonl", fmt.Sprintf(`{"l":["a","b"],"window_start":%q,"window_end":%q,"least":["a","b"]}`, timestampAt(0), timestampAt(10)))
+		})
 	}
 }
 

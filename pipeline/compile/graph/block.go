@@ -88,6 +88,8 @@ type Block struct {
 
 	Feed Feed
 
+	JumpArg *lang.Arg // source: the jump= that one of its windows states
+
 	TextChecks   []connector.TextCheck // source: see connector.Usage
 	SortKeys     []string              // step: columns that the compiler has added to compare, and that its readers must not see
 	RightKeys    []lang.Arg            // join: see byvalue.Step
@@ -159,8 +161,9 @@ func (p *Parallelism) ParallelPos() plan.Pos { return cmp.Or(p.ParallelAt, p.Wor
 // Window is the parsed @window annotation of a step.
 type Window struct {
 	plan.Timed
-	AST               *lang.Annotation
-	Idle, Ahead, Jump time.Duration
+	AST         *lang.Annotation
+	Idle, Ahead time.Duration
+	Jump        *time.Duration // nil without jump=, and 0 for no limit
 }
 
 // Binding is a Go function bound to a step.

@@ -110,7 +110,7 @@ func (m *Watermarker) countLateRow(x *Split) {
 		return
 	}
 	x.warnedAt = time.Now()
-	m.log.Warn("one row is ahead of the rows after it and makes them late; set jump= in @window to limit how far one row can advance the watermark",
+	m.log.Warn("one row is ahead of the rows after it and makes them late; lower jump= in @window to limit how far one row can advance the watermark",
 		"source", x.leading.source, "row", fmt.Sprintf("%s at offset %d", cmp.Or(x.leading.file, x.name), x.leading.offset),
 		"column", m.clock.Column, "value", timeOf(x.Time).Format(time.RFC3339Nano))
 }
