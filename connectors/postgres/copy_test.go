@@ -82,7 +82,8 @@ func testChangesAreNotNewRows(t *testing.T, schema *schema) {
 		{[]string{noOp, "UPSERT(c, key=id, name=c)"}, ""},
 		{[]string{`@step("derive", op="'insert'")`, copyToTableC}, `warning[E219]: sink "c" would treat`},
 		{[]string{`@step("filter", where="amount > 1", name=a)`, `@step("filter", where="amount <= 1", from=t, name=b)`, `@step("union", from=[a, b])`, copyToTableC}, "through several branches"},
-		{[]string{`@step("filter", where="amount > 1 || op == 'delete'")`, copyToTableC}, "warning[E219]: a row stays in replica"},
+		{[]string{`@step("filter", where="amount > 1 || op == 'delete'")`, copyToTableC}, "error[E219]: a row stays in replica"},
+		{[]string{inserts, file, `@step("filter", from=t, where="amount > 1", name=large)`, copyToTableC}, "error[E219]: to keep the replica correct"},
 		{[]string{file, `@step("filter", where="amount > 1")`, copyToTableC}, "warning[E219]: to keep the replica correct, t sends updates of amount, id as a delete plus an insert"},
 		{[]string{"COPY(c, key=id, name=c, on_error=dlq)"}, `warning[E219]: if sink "c" rejects a change`},
 		{[]string{second, `@step("join", from=t, with=u, on=id, latest=true)`, file}, "warning[E219]: t and u are read independently"},
@@ -262,6 +263,30 @@ func testRejectedChangeEndsTheRun(t *testing.T, schema *schema) {
 			}
 		})
 	}
+}
+
+func testUpdateEndsAWindowOverEvents(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY, n int NOT NULL, at timestamptz NOT NULL")
+	s.exec(t, "INSERT INTO t VALUES (1, 1, '2024-05-01')")
+	r := s.start(followTableT, `@step("aggregate", key=[], n="count()") @window(tumbling=1h, time=at)`, `@sink("file://out.jsonl")`)
+	r.Await("t", 1)
+	s.exec(t, "UPDATE t SET n = 2")
+	r.AwaitFailure("op = 'update', which aggregate would treat as a new row")
+}
+
+// The join's unmatched rows need the dead letters, so the step cannot simply have on_error=fail.
+func testRejectionInAJoinEndsACopy(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY, v text NOT NULL")
+	s.exec(t, "ALTER TABLE t REPLICA IDENTITY FULL; CREATE TABLE c (id int PRIMARY KEY, v text, n int); INSERT INTO t VALUES (2, '1'), (1, '1')")
+	if err := os.WriteFile(filepath.Join(s.dir, "ids.csv"), []byte("id,n\n1,0\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := s.start(followTableT, `@source("file://ids.csv")`, `@step("join", from=t, with=ids, on=id, where="int(v) > n")`, copyToTableC)
+	r.Await("c", 1)
+	s.exec(t, "UPDATE t SET v = 'x' WHERE id = 1")
+	r.AwaitFailure("step join")
 }
 
 func testUniqueValuesMove(t *testing.T, schema *schema) {

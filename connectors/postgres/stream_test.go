@@ -32,6 +32,7 @@ func TestFollowTables(t *testing.T) {
 		"unlogged": testUnloggedChanges, "restored_sink": testRestoredSink, "restored_copy": testRestoredCopy, "silent": testStalledConnection,
 		"unique_values": testUniqueValuesMove, "deferred_key": testDeferrableKey, "null_keys": testNullKeys, "renamed": testRenamedSourceLeavesSlot,
 		"early": testEarlyResults, "versions": testDeleteEndsVersion, "star": testStarOmitsOperation,
+		"window_update": testUpdateEndsAWindowOverEvents, "rejected_in_join": testRejectionInAJoinEndsACopy,
 		"interrupted": testInterrupted, "slots": testSlotsAreDropped, "lost_state": testStartWithoutState,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -49,6 +49,8 @@ type Flow struct {
 	Changelog bool `json:"changelog,omitempty"`
 	// Changes is set for a source that has a row store or is a changelog.
 	Changes *Changes `json:"changes,omitempty"`
+	// InsertsOnly is set for a source of changes whose updates and deletes must fail the run.
+	InsertsOnly *InsertsOnly `json:"inserts_only,omitempty"`
 	// EventTime defines the event time of a source. It is nil if no step needs event time.
 	EventTime *EventTime `json:"clock,omitempty"`
 	// Numbered is true if a sink writes a new, numbered file for each publication.
@@ -71,6 +73,12 @@ type Changes struct {
 	// Log identifies a transaction log and the login to it. The sources of a slice that have the same Log share one
 	// connector process and one position.
 	Log string `json:"log,omitempty"`
+}
+
+// InsertsOnly describes why a source must not pass on updates and deletes. It requires plan version 6.
+type InsertsOnly struct {
+	Operation string `json:"operation"` // the name of the operation column
+	Reader    string `json:"reader"`    // a block that would take each change for a new row
 }
 
 // StoresRows reports whether the block is a source with a row store.

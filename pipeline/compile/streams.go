@@ -251,7 +251,6 @@ func (s *scenario) parseWhen(b *graph.Block) {
 		if e.CanFail { // if the condition cannot be evaluated, the upstream block rejects the row
 			for _, st := range b.Inputs {
 				st.Block.Failures = append(st.Block.Failures, graph.Failure{Port: "rejected", Kinds: []string{"step"}})
-				st.Block.ConditionsCanFail = true
 			}
 		}
 	}

@@ -160,6 +160,11 @@ func (in *blockInstance) Emit(rows *vector.Batch) (err error) {
 			in.measure(rows)
 		}
 	}
+	if in.b.IsStreaming() && in.b.Flow.InsertsOnly != nil {
+		if err := in.checkInsertsOnly(rows); err != nil {
+			return err
+		}
+	}
 	if in.b.clock != nil {
 		if rows, err = in.assignWatermarks(rows); err != nil {
 			return err

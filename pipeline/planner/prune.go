@@ -24,6 +24,9 @@ func prune(s *Slice) {
 		if column := s.Plan.EventTimeColumn(b.Name); column != "" {
 			b.Use[plan.FieldIndex(b.Fields, column)] = true
 		}
+		if b.IsStreaming() && b.Flow.InsertsOnly != nil {
+			b.Use[plan.FieldIndex(b.Fields, b.Flow.InsertsOnly.Operation)] = true
+		}
 		var unmatched []bool
 		for _, e := range b.Outputs {
 			if e.Send == nil || e.Port == "rejected" {

@@ -35,6 +35,7 @@ type changeFlow struct {
 	conditionBlock   *graph.Block
 	needsCommitTimes bool // see connector.Usage
 	splitVisible     bool // some block can distinguish an update from a delete plus an insert
+	namesOperation   bool // see changePath
 	hasReplica       bool
 	needsEveryChange bool           // some reader is neither a replica nor a table
 	hasDeadLetters   bool           // some block can write dead letters
@@ -57,6 +58,8 @@ type changePath struct {
 	statefulBlock   *graph.Block
 	treatedAsEvents bool
 	splitVisible    bool // see changeFlow.splitVisible
+	// namesOperation is true once a block has named the operation column, whereas a Go function may only pass it on.
+	namesOperation bool
 	// heedsOperation is true once a step has turned the changes into a table, or has used the operation for its state.
 	heedsOperation bool
 	isTable        bool // a step has turned the changes into a table
@@ -118,8 +121,11 @@ func traceChanges(g *graph.Graph, loader *gotypes.Loader, source *graph.Block) *
 	f.visitReaders(source, p)
 	slices.Sort(f.identity)
 	if f.conditionBlock != nil && f.splitVisible {
-		g.StreamingError(f.conditionBlock, "to keep the replica correct, %s sends updates of %s as a delete plus an insert, and its other readers also see them that way", source.Name, strings.Join(f.identity, ", ")).Warn().
-			WithHint("if those readers need the updates, give them a second source for the same table")
+		d := g.StreamingError(f.conditionBlock, "to keep the replica correct, %s sends updates of %s as a delete plus an insert, and its other readers also see them that way", source.Name, strings.Join(f.identity, ", ")).
+			WithHint("to let those readers see the updates, give them a second source for the same table")
+		if !f.namesOperation { // A log of the changes still leads to the same table.
+			d.Warn()
+		}
 	}
 	return f
 }
@@ -172,6 +178,7 @@ func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	f.hasDeadLetters = f.hasDeadLetters || writesDeadLetters(b)
 	condition := graph.ConditionColumns(b, from.Output)
 	f.markComputed(&p, condition)
+	f.markNamed(&p, condition)
 	f.checkBesideTable(b, p, condition)
 	p.addConditionColumns(b, condition)
 	if b.Kind == plan.KindSink {
@@ -184,6 +191,9 @@ func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	st, props, reads := b.Step, b.Properties(), graph.ComputedColumns(b)
 	latest := st.Timed != nil && st.Timed.Latest
 	f.markComputed(&p, reads)
+	if st.Func == "" {
+		f.markNamed(&p, reads)
+	}
 	f.checkBesideTable(b, p, reads)
 	p.isTable = p.isTable || b == tableStep(f.Graph, f.source)
 	p.heedsOperation = p.heedsOperation || p.isTable || st.Timed != nil && slices.Contains(p.originsOf(reads), f.source.Operation)
@@ -221,6 +231,13 @@ func (f *changeFlow) markComputed(p *changePath, columns []string) {
 				p.treatedAsEvents, p.splitVisible, f.splitVisible = true, true, true
 			}
 		}
+	}
+}
+
+// markNamed records that the pipeline names the given input columns.
+func (f *changeFlow) markNamed(p *changePath, columns []string) {
+	if slices.ContainsFunc(columns, func(column string) bool { return p.verbatim[column] == f.source.Operation }) {
+		p.namesOperation, f.namesOperation = true, true
 	}
 }
 
@@ -310,8 +327,11 @@ func (f *changeFlow) checkReplica(sink *graph.Block, p changePath) {
 	switch {
 	case len(nonKeyColumns) == 0:
 	case p.splitVisible:
-		f.errorOnce(p.conditionBlock, "a row stays in replica %q when an update of %s makes it fail this condition", sink.Name, strings.Join(nonKeyColumns, ", ")).Warn().
-			WithHint("do not read column %s in any step before the replica; the source can then delete such rows", f.source.Operation)
+		d := f.errorOnce(p.conditionBlock, "a row stays in replica %q when an update of %s makes it fail this condition", sink.Name, strings.Join(nonKeyColumns, ", ")).
+			WithHint("do not read column %s in any step before the replica; the source can then delete such rows. To keep them, remove operation= from the sink", f.source.Operation)
+		if !p.namesOperation { // A Go function may turn such an update into a delete itself.
+			d.Warn()
+		}
 	case f.conditionalPaths[table] > 0:
 		f.errorOnce(sink, "changes to the same row can reach %s through several branches and arrive out of order", sink.Connector.Name).
 			WithHint("use a single branch: combine the conditions with or, and choose values in a derive step with the ?: operator")

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
 )
@@ -58,7 +59,8 @@ func (f *changeFlow) checkBesideTable(b *graph.Block, p changePath, reads []stri
 }
 
 // checkEvents checks a path of events that has reached a sink. If the operation has no effect on the sink's rows, they
-// are right only for a table that is never updated. Released pipelines rely on that, so they get only a warning.
+// are right only for a table that is never updated. A built-in window or join is often meant for such a table, so it
+// compiles, and the run fails at the first update or delete.
 func (f *changeFlow) checkEvents(sink *graph.Block, p changePath, storesOperation bool) {
 	op := f.source.Operation
 	if storesOperation && f.source.Flow.Changelog {
@@ -73,7 +75,8 @@ func (f *changeFlow) checkEvents(sink *graph.Block, p changePath, storesOperatio
 		WithHint("to process only new rows, first keep those whose %s is 'insert'; to compute over the table's current rows, write the window or join in SQL, and do not read %[1]s", op)
 	inTimeOrder := b.Step != nil && b.Step.Timed != nil && b.Step.Timed.Ordered
 	if b.Query == nil && !inTimeOrder && (!b.IsIncremental() || b.AST.Head.Arg("ttl") != nil) {
-		d.Warn()
+		d.Warn().Note("the run fails at the first update or delete")
+		f.source.Flow.InsertsOnly = &plan.InsertsOnly{Operation: op, Reader: b.Name}
 	}
 }
 

@@ -39,9 +39,11 @@ func guardBlock(g *graph.Graph, b, sink *graph.Block) {
 	switch {
 	case !rejects || b.OnError == "fail":
 	case b.Properties().Filters: // The replica loses nothing: a row whose condition cannot be evaluated would not have passed the filter.
-	case routesRejected(g, b) || divertsRows(b):
+	case routesRejected(g, b):
 		g.StreamingError(b, "if %s %q rejects a change, replica %q will miss the row or keep its old version", b.Kind, b.Name, sink.Name).Warn().
 			WithHint("write on_error=fail to fail the run instead")
+	case b.DivertsRows():
+		b.MustNotReject = true
 	default:
 		b.OnError, g.GuardsReplica = "fail", true
 	}
@@ -56,11 +58,4 @@ func routesRejected(g *graph.Graph, b *graph.Block) bool {
 			return name == b.Name
 		}))
 	})
-}
-
-// divertsRows reports whether a block's on_error setting also applies to valid rows. These are unmatched rows, late
-// rows, and rows for which a reader's condition cannot be evaluated. Setting on_error=fail on such a block would
-// make those rows fail the run too.
-func divertsRows(b *graph.Block) bool {
-	return slices.ContainsFunc(b.Failures, func(f graph.Failure) bool { return f.Port != "rejected" }) || b.ConditionsCanFail
 }

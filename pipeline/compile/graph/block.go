@@ -75,16 +75,16 @@ type Block struct {
 	Reopens     string
 	inputShapes map[string]string // caches InputShape, because every step asks about all of its columns
 
-	Operation         string            // CDC source: name of the column whose value is insert, update or delete
-	Releases          bool              // followed source: its connector implements connector.Releaser
-	ParsesText        bool              // sink: the external system converts text values to its own column types
-	TakesTimeRanges   bool              // see connector.Facts.TimeRanges
-	SinkGroup         string            // sink: see connector.Facts
-	GuessedColumns    []string          // source: columns whose types were inferred from their current values
-	NestedColumns     []string          // source: JSON and list columns that are arrays or records in their database
-	UnwidenedFields   []plan.Field      // source: its columns before a Widening, if it has one
-	Declared          map[string]string // source: native type of each column that is carried as text or JSON
-	ConditionsCanFail bool              // a reader's when= condition can reject a row
+	Operation       string            // CDC source: name of the column whose value is insert, update or delete
+	Releases        bool              // followed source: its connector implements connector.Releaser
+	ParsesText      bool              // sink: the external system converts text values to its own column types
+	TakesTimeRanges bool              // see connector.Facts.TimeRanges
+	SinkGroup       string            // sink: see connector.Facts
+	GuessedColumns  []string          // source: columns whose types were inferred from their current values
+	NestedColumns   []string          // source: JSON and list columns that are arrays or records in their database
+	UnwidenedFields []plan.Field      // source: its columns before a Widening, if it has one
+	Declared        map[string]string // source: native type of each column that is carried as text or JSON
+	MustNotReject   bool              // a rejected row fails the run, although unmatched and late rows have their destinations
 
 	Feed Feed
 
@@ -238,6 +238,11 @@ func (b *Block) IsQueryPart() bool { return b.Query != nil && b.Query != b }
 // HasPort reports whether rows can leave the block through the given port.
 func (b *Block) HasPort(port string) bool {
 	return slices.ContainsFunc(b.Failures, func(f Failure) bool { return f.Port == port })
+}
+
+// DivertsRows reports whether the block has unmatched or late rows. They are valid, but on_error=fail applies to them too.
+func (b *Block) DivertsRows() bool {
+	return slices.ContainsFunc(b.Failures, func(f Failure) bool { return f.Port != "rejected" })
 }
 
 // IsPort reports whether the block is the pass-through step for another block's rejected, unmatched or late rows.

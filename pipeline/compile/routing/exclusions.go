@@ -7,22 +7,19 @@ import (
 	"github.com/runink/runink/pipeline/compile/graph"
 )
 
-// guardExclusions returns the blocks whose rejected rows must fail the run, because those rows exclude others, and
-// without them the result would have wrong rows. hasOwnDLQ reports whether a @dlq is meant for that particular block.
-func guardExclusions(g *graph.Graph, hasOwnDLQ func(*graph.Block) bool) map[*graph.Block]bool {
+// guardExclusions makes rejected rows fail the run if they exclude others, because without them the result would have
+// wrong rows. hasOwnDLQ reports whether a @dlq is meant for that particular block.
+func guardExclusions(g *graph.Graph, hasOwnDLQ func(*graph.Block) bool) {
 	excluding := findExcluding(g)
-	guarded := map[*graph.Block]bool{}
 	for _, b := range g.Blocks {
 		if !excluding[b] || !b.HasPort("rejected") || b.OnError != "" || b.MaxRejected != "" || g.PortStep(b, "rejected") != nil || hasOwnDLQ(cmp.Or(b.Query, b)) {
 			continue
 		}
-		guarded[b] = true
-		// on_error=fail would also apply to unmatched and late rows.
-		if !slices.ContainsFunc(b.Failures, func(f graph.Failure) bool { return f.Port != "rejected" }) {
+		b.MustNotReject = true
+		if !b.DivertsRows() {
 			b.OnError = "fail"
 		}
 	}
-	return guarded
 }
 
 // findExcluding returns the blocks whose rows remove rows from the result of a step.

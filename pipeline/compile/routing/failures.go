@@ -22,7 +22,7 @@ func routeFailures(g *graph.Graph) {
 			attachedDLQs[d.AttachedTo] = d
 		}
 	}
-	guarded := guardExclusions(g, func(b *graph.Block) bool {
+	guardExclusions(g, func(b *graph.Block) bool {
 		return cmp.Or(attachedDLQs[b], dlqByInput[b.Name], dlqByInput[b.Name+".rejected"]) != nil
 	})
 	for _, b := range g.Blocks {
@@ -46,12 +46,12 @@ func routeFailures(g *graph.Graph) {
 			continue
 		}
 		failures := mergeFailures(b.Failures)
-		if guarded[b] { // A rejected row without a destination fails the run.
+		if b.MustNotReject { // A rejected row without a destination fails the run.
 			failures = slices.DeleteFunc(failures, func(f graph.Failure) bool { return f.Port == "rejected" })
 		}
 		addFailureEdges(g, b, failures, attached, catchAll, dlqByInput)
 	}
-	removeUnreachableDLQs(g, len(guarded) > 0 || g.GuardsReplica)
+	removeUnreachableDLQs(g, g.GuardsReplica || slices.ContainsFunc(g.Blocks, func(b *graph.Block) bool { return b.MustNotReject }))
 }
 
 // queryCanReject reports whether any part of b, such as a step of its query, can reject rows.
