@@ -98,6 +98,8 @@ func (r *rewriter) call(at lang.Value, c expr.CallSyntax) string {
 		switch {
 		case (isDistinct || c.Name == "mode") && expr.NeedsKey(t, false), c.Name == "sum" && t == types.Interval && r.kind != "aggregate":
 			r.refuse(at, useSQL, "%s does not support %s for the type %s", r.kind, c.Text, t)
+		case c.Name == "string_agg" && t == types.Binary:
+			r.refuseBinary(at, c.Name)
 		case c.Name == "sum" && t == types.Interval:
 			return sumOfIntervals(c)
 		}

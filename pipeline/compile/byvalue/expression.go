@@ -3,6 +3,7 @@ package byvalue
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/expr-lang/expr/ast"
@@ -92,10 +93,33 @@ func (s *Scope) typedColumns(at lang.Value, text string) (columns []string, ok b
 	if mismatch, ok := errors.AsType[expr.ComparisonError](err); ok {
 		s.refuse(at, useSQL, "%v", mismatch)
 	}
-	if err != nil || !n.ComparesByValue() {
+	if err != nil {
 		return nil, false
 	}
-	return columns, true
+	n.Walk(func(part *expr.Node) {
+		if operation := textOperation(part); operation != "" && slices.ContainsFunc(part.Args, s.isBinary) {
+			s.refuseBinary(at, operation)
+		}
+	})
+	return columns, n.ComparesByValue()
+}
+
+func (s *Scope) isBinary(n *expr.Node) bool { return s.types.Of(n) == types.Binary }
+
+// textOperation returns the name of the operation of n if it treats its arguments as text, and otherwise "".
+func textOperation(n *expr.Node) string {
+	switch {
+	case n.Op == expr.OpAdd, n.Op == expr.OpMatch:
+		return string(n.Op)
+	case n.Op == expr.OpCall && !n.IsSQLCall() && n.Name != "string" && n.Name != "in":
+		return n.Name
+	}
+	return ""
+}
+
+func (s *Scope) refuseBinary(at lang.Value, operation string) {
+	s.refuse(at, "use a SQL step, in which decode(…) gives the value's text and length(…) counts its bytes, or write string(…) for the hexadecimal digits",
+		"%s takes text, but would get the hexadecimal digits of a binary value", operation)
 }
 
 // declare puts expr.ByValue around text. spell returns the expression for a column.
