@@ -137,3 +137,10 @@ func TestInferredTypes(t *testing.T) {
 		})
 	}
 }
+
+func TestRuleOfAMemberIsEnforcedOrRefused(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in.jsonl", `{"o":{"id":1}}`)
+	write(t, dir, "c.yaml", "{apiVersion: v3.1.0, kind: DataContract, schema: [{name: c, properties: [{name: o, logicalType: object, properties: [{name: id, logicalType: integer, unique: true}]}]}]}")
+	run(t, dir, strings.Replace(sourceAndStep("in.jsonl", "", ""), "name=src)", `name=src) @contract("c.yaml")`, 1)).wantError(t, "cannot be enforced")
+}

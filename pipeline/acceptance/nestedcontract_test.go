@@ -14,7 +14,7 @@ schema:
       - name: buyer
         logicalType: object
         properties:
-          - {name: email, logicalType: string, required: true, tags: [pii], logicalTypeOptions: {pattern: "@", maxLength: 3}}
+          - {name: email, logicalType: string, required: true, tags: [pii], logicalTypeOptions: {pattern: "@"}}
       - name: lines
         logicalType: array
         items: {logicalType: object, properties: [{name: qty, logicalType: integer, logicalTypeOptions: {minimum: 1}}, {name: rate, logicalType: number, logicalTypeOptions: {minimum: 0}}]}

@@ -67,7 +67,7 @@ func (s *scenario) loadODCS(v lang.Value) *graph.Schema {
 		return nil
 	}
 	for _, cause := range unenforced {
-		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s has a rule that is not enforced: %v", v.Text, cause).Warn().WithHint(memberRulesHint)
+		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s has a rule that cannot be enforced: %v", v.Text, cause).WithHint("remove the rule; " + memberRulesHint)
 	}
 	return s.registerSchema(sc)
 }

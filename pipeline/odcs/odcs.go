@@ -87,7 +87,7 @@ const op = "read contract"
 // get the schema's quality rules.
 //
 // Read returns an error for an unsupported constraint, because users would otherwise rely on a rule that is not
-// enforced. Released pipelines may have any constraint on a member of a nested column, so those are returned as unenforced.
+// enforced. Those on a member of a nested column are returned as unenforced.
 func Read(data []byte, name string) (fields []plan.Field, unenforced []error, err error) {
 	r := &memberReader{loose: true}
 	fields, err = r.readColumns(data, name)
