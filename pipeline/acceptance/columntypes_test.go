@@ -22,7 +22,8 @@ func TestIdentifiersAndPrices(t *testing.T) {
 		{"a short code", "in.csv", "k\n17\n1E5\n", "", nil, `{"k":17} {"k":100000}`, "such as 1E5 lose their original formatting"},
 		{"scientific notation", "in.csv", "k\n1.5e3\n2e-05\n3E+06\n", "", nil, `{"k":1500} {"k":0.00002} {"k":3000000}`, ""},
 		{"short exponents", "in.csv", "k\n25E3\n1.5E3\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":26500}`, ""},
-		{"short clocks in order", "in.csv", "k\n9:05\n10:00\n", "", steps(`"sort", by=[k]`), `{"k":"10:00"} {"k":"9:05"}`, "ordered alphabetically"},
+		{"short clocks in order", "in.csv", "k\n9:05\n10:00\n", "", steps(`"sort", by=[k]`), "", "ordered alphabetically"},
+		{"short clocks as text", "in.csv", "k\n9:05\n10:00\n", `, types=["k=string"]`, steps(`"sort", by=[k]`), `{"k":"10:00"} {"k":"9:05"}`, ""},
 		{"prices", "in.csv", "k\n1.10\n2.50\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":3.6}`, ""},
 		{"a copy of prices", "in.csv", "k\n1.10\n2.50\n", "", nil, `{"k":1.1} {"k":2.5}`, ""},
 		{"untidy prices", "in.csv", "k\n1.5\n1.50\n", "", steps(`"aggregate", key=[], k="sum(k)"`), `{"k":3}`, ""},
@@ -108,7 +109,9 @@ func TestMembersOfStructs(t *testing.T) {
 		{"used as text", "in.parquet", file, "", x("bill.total == '9'"), `{"x":true} {"x":false}`, ""},
 		{"misspelt", "in.parquet", file, "", x("bill.totl"), "", `did you mean "total"`},
 		{"misspelt further down", "in.parquet", file, "", x("bill.lines[0].prise"), "", `did you mean "price"`},
-		{"of later files", "in.parquet", file, "", x("bill.customer"), `{"x":null} {"x":null}`, `no member "customer"`},
+		{"the order of an aggregate", "in.parquet", file, "", steps(`"aggregate", key=[], x="max_by(int(bill.tax), bill.total)"`), `{"x":20}`, ""},
+		{"unknown", "in.parquet", file, "", x("bill.customer"), "", `no member "customer"`},
+		{"of later files", "in.parquet", file, "", x("get(bill, 'customer')"), `{"x":null} {"x":null}`, ""},
 	})
 }
 
@@ -142,9 +145,10 @@ func TestLikelyMistakesInExpressions(t *testing.T) {
 	x := func(expression string) []string { return steps(`"derive", x="`+expression+`"`, `"select", fields=[x]`) }
 	const names, days = "a,b,a-b,a/b\n4,2,7,8\n", "day\n2024-01-31\n"
 	checkAll(t, []fileCase{
-		{"a dash in a name", "in.csv", names, "", x("a-b"), `{"x":2}`, "`a-b` in backquotes"},
-		{"a slash in a name", "in.csv", names, "", x("1 + a/b"), `{"x":3}`, "`a/b` in backquotes"},
+		{"a dash in a name", "in.csv", names, "", x("a-b"), "", "`a-b` in backquotes"},
+		{"a slash in a name", "in.csv", names, "", x("1 + a/b"), "", "`a/b` in backquotes"},
 		{"spaces around the operator", "in.csv", names, "", x("a - b + `a-b`"), `{"x":9}`, ""},
+		{"a column that is named like an operator", "in.csv", "a,in\n1,2\n", "", x("a in [1]"), `{"x":true}`, ""},
 		{"a month of a date", "in.csv", days, "", x("truncate(day, 'month')"), `{"x":"2024-01-01T00:00:00Z"}`, "write date("},
 		{"as a date", "in.csv", days, "", x("date(addMonths(day, 1))"), `{"x":"2024-02-29"}`, ""},
 		{"a date in quotes", "in.csv", days, "", x("day >= '2024-01-01' and '2024-01-31' in ['2024-01-31'] and day in ['2024-01-31']"), `{"x":true}`, ""},
@@ -161,15 +165,59 @@ func TestZoneOfAFileIsNotIgnoredSilently(t *testing.T) {
 	write(t, dir, "c.yaml", "apiVersion: v3.1.0\nkind: DataContract\nschema:\n  - name: P\n    properties:\n"+
 		"      - {name: at, logicalType: timestamp, customProperties: [{property: runinkStored, value: us Europe/Berlin}]}\n")
 	write(t, dir, "in.csv", "at\n2023-12-31T23:30:00Z\n")
-	for expression, warns := range map[string]bool{
-		"truncate(at, 'month')": true, "year(at + duration('1h'))": true, "date(at)": true,
-		"year(local(at, 'Europe/Berlin'))": false, "truncate(at, 'second')": false,
+	derive := func(expression string) string { return `@step("derive", at="` + expression + `")` }
+	const days = `@step("aggregate", key=[], n="count()") @window(tumbling=1d, time=at`
+	for step, want := range map[string]string{
+		derive("truncate(at, 'month')"):            "",
+		derive("year(at + duration('1h'))"):        "",
+		derive("date(at)"):                         "",
+		derive("format(at, '2006')"):               "",
+		`@step("cast", at=date)`:                   "",
+		days + ")":                                 "",
+		derive("year(local(at, 'Europe/Berlin'))"): `{"at":2024}`,
+		derive("year(local(at, 'UTC'))"):           `{"at":2023}`,
+		derive("minute(truncate(at, 'hour'))"):     `{"at":0}`,
+		derive("format(at, '15:04Z07')"):           `{"at":"23:30Z"}`,
+		days + `, zone="UTC")`:                     `{"window_start":"2023-12-31T00:00:00Z","window_end":"2024-01-01T00:00:00Z","n":1}`,
+		sqlStep("SELECT max(at::date) AS d FROM src WHERE date_trunc('month', at) < at"): `{"d":"2023-12-31"}`, // The session's zone is UTC.
 	} {
-		got := run(t, dir, strings.Replace(readPipeline("in.csv", "", `"derive", x="`+expression+`"`), `"in")`, `"in") @contract("c.yaml")`, 1))
-		if warned := warnings(t, dir); got.err != nil || strings.Contains(warned, "local(…, 'Europe/Berlin')") != warns {
-			t.Errorf("%s: err = %v, warnings = %s; want time zone warning = %t", expression, got.err, warned, warns)
-		}
+		t.Run(step, func(t *testing.T) {
+			got := run(t, dir, strings.Replace(sourceAndStep("in.csv", "", step), `name=src)`, `name=src) @contract("c.yaml")`, 1))
+			if want == "" {
+				got.wantError(t, "in time zone Europe/Berlin")
+			} else {
+				got.wantRows(t, want)
+			}
+		})
 	}
+}
+
+func TestNameOfAStepIsNotAColumn(t *testing.T) {
+	const text, hint = "title,a\nx,1\n", "`name`="
+	checkAll(t, []fileCase{
+		{"rename", "in.csv", text, "", steps(`"rename", name=title, b=a`), "", hint},
+		{"derive", "in.csv", text, "", steps(`"derive", name=title, b=a`), "", hint},
+		{"cast", "in.csv", "name,a\n1,1\n", "", steps(`"cast", name=string, a=string`), "", hint},
+		{"in backquotes", "in.csv", text, "", steps("\"rename\", `name`=title, b=a"), `{"name":"x","b":1}`, ""},
+		{"named after its column", "in.csv", text, "", steps(`"rename", name=a, b=a`, `"derive", name=title, title="upper(title)"`), `{"title":"X","b":1}`, ""},
+	})
+}
+
+func TestBinaryValuesAreNotText(t *testing.T) {
+	type row struct {
+		B []byte `parquet:"b"`
+	}
+	file := parquetOf(t, row{[]byte("ab")})
+	x := func(expression string) []string { return steps(`"derive", b="` + expression + `"`) }
+	for _, expression := range []string{"upper(b)", "len(b)", "b + 'c'", "b contains 'a'", "b matches 'a'", "substring(b ?? b, 1)", "tryInt(b)"} {
+		fileCase{expression, "in.parquet", file, "", x(expression), "", "hexadecimal digits"}.check(t)
+	}
+	checkAll(t, []fileCase{
+		{"joined", "in.parquet", file, "", steps(`"aggregate", key=[], b="string_agg(b, ',')"`), "", "hexadecimal digits"},
+		{"in an aggregate", "in.parquet", file, "", steps(`"aggregate", key=[], b="sum(len(b))"`), "", "hexadecimal digits"},
+		{"compared", "in.parquet", file, "", x("b != nil and b == 'ab'"), `{"b":true}`, ""},
+		{"its digits", "in.parquet", file, "", x("len(string(b))"), `{"b":6}`, ""},
+	})
 }
 
 func TestFloat32AndDecimal(t *testing.T) {
@@ -260,16 +308,16 @@ func TestPathsIntoLists(t *testing.T) {
 		return steps(`"derive", x="`+expression+`"`, `"select", fields=[x]`, `"limit", n=1`)
 	}
 	checkAll(t, []fileCase{
-		{"a star", "in.jsonl", text, "", x("get(a, '*.b')"), `{"x":null}`, "does not support wildcards"},
-		{"brackets", "in.jsonl", text, "", x("get(o, 'l[0].b')"), `{"x":null}`, "does not support wildcards"},
-		{"JSONPath", "in.jsonl", text, "", x("get(o, '$.l')"), `{"x":null}`, "does not support wildcards"},
+		{"a star", "in.jsonl", text, "", x("get(a, '*.b')"), "", "does not support wildcards"},
+		{"brackets", "in.jsonl", text, "", x("get(o, 'l[0].b')"), "", "does not support wildcards"},
+		{"JSONPath", "in.jsonl", text, "", x("get(o, '$.l')"), "", "does not support wildcards"},
 		{"a key that is a star", "in.jsonl", text, "", x("o['*']"), `{"x":"5"}`, ""},
-		{"a column of lists", "in.jsonl", text, "", x("a.b"), `{"x":null}`, `a[0].b, or produce one row per element with @step("explode", field="a")`},
-		{"a nested list", "in.jsonl", text, "", x("o.l.b"), `{"x":null}`, `NAME="json(o.l)"`},
+		{"a column of lists", "in.jsonl", text, "", x("a.b"), "", `a[0].b, or produce one row per element with @step("explode", field="a")`},
+		{"a nested list", "in.jsonl", text, "", x("o.l.b"), "", `NAME="json(o.l)"`},
 		{"explode of a part", "in.jsonl", text, "", steps(`"explode", field="o.l"`), "", `NAME="json(o.l)"`},
-		{"a list of lists", "in.jsonl", lists, "", x("a.b"), `{"x":null}`, "a[0][0].b"},
-		{"one index for two levels", "in.jsonl", lists, "", x("a[0].b"), `{"x":null}`, "a[0][0].b"},
-		{"one explode for two levels", "in.jsonl", lists, "", append(steps(`"explode", field=a`), x("a.b")...), `{"x":null}`, "a[0].b"},
+		{"a list of lists", "in.jsonl", lists, "", x("a.b"), "", "a[0][0].b"},
+		{"one index for two levels", "in.jsonl", lists, "", x("a[0].b"), "", "a[0][0].b"},
+		{"one explode for two levels", "in.jsonl", lists, "", append(steps(`"explode", field=a`), x("a.b")...), "", "a[0].b"},
 		{"two indexes", "in.jsonl", lists, "", x("a[0][1].b"), `{"x":"2"}`, ""},
 		{"two explodes", "in.jsonl", lists, "", append(steps(`"explode", field=a`, `"explode", field=a, name=again`), x("a.b")...), `{"x":"1"}`, ""},
 		{"the hint works", "in.jsonl", text, "", append(steps(`"derive", l="json(o.l)"`, `"explode", field=l`), x("l.b")...), `{"x":"3"}`, ""},

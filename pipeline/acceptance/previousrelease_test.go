@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -98,7 +99,10 @@ func (g *untidyFiles) pipeline(dir string) (dsl, data string) {
 	return strings.ReplaceAll(dsl, "$", column), data
 }
 
-// A pipeline that succeeds with the previous release must give the same rows.
+// ambiguousUse matches the errors about a use of text that may stand for another type.
+var ambiguousUse = regexp.MustCompile(`as text, but|would get the whole (list|object) as text`)
+
+// A pipeline that succeeds with the previous release must give the same rows, unless its meaning is ambiguous.
 //
 //test:covers pipeline/format pipeline/infer pipeline/compile pipeline/lang
 func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
@@ -124,7 +128,9 @@ func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
 			}
 			want := lines(t, dir, "out.jsonl")
 			got := run(t, dir, dsl)
-			if got.err != nil || !slices.Equal(got.rows, want) {
+			if got.err != nil && ambiguousUse.MatchString(got.err.Error()) {
+				refused++
+			} else if got.err != nil || !slices.Equal(got.rows, want) {
 				t.Errorf("%s%sgot  %s, %v\nwant %s", data, strings.ReplaceAll(dsl, "\n\n", " "), got.rows, got.err, want)
 			}
 		})

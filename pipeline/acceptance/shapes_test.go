@@ -16,18 +16,21 @@ func TestOneShapeInAllRows(t *testing.T) {
 	checkAll(t, []fileCase{
 		{"one element", "in.xml", orders, "", steps(`"explode", field=item`, `"derive", sku="item.sku"`, `"select", fields=[id, sku]`), `{"id":1,"sku":"A"} {"id":1,"sku":"B"} {"id":2,"sku":"C"}`, ""},
 		{"count and index", "in.xml", orders, "", steps(`"derive", n="count(item)", sku="item[0].sku"`, `"select", fields=[n, sku]`), `{"n":2,"sku":"A"} {"n":1,"sku":"C"} {"n":null,"sku":null}`, ""},
-		{"a member of a list", "in.xml", orders, "", steps(`"derive", sku="item.sku"`, `"select", fields=[sku]`), `{"sku":null} {"sku":"C"} {"sku":null}`, "item is a list"},
-		{"a member of a list further down", "in.xml", `<r><p><a><t n="x"/><t n="y"/></a></p><p><a><t n="z"/></a></p></r>`, "", steps(`"derive", a="a.t.n"`), `{"a":null} {"a":"z"}`, "a.t is a list"},
+		{"a member of a list", "in.xml", orders, "", steps(`"derive", sku="item.sku"`, `"select", fields=[sku]`), "", "[0].sku"},
+		{"a member of a list further down", "in.xml", `<r><p><a><t n="x"/><t n="y"/></a></p><p><a><t n="z"/></a></p></r>`, "", steps(`"derive", a="a.t.n"`), "", "a.t[0].n"},
 		{"JSON: null elements", "in.jsonl", `{"l":[9,null,10]}`, "", steps(`"explode", field=l`, `"aggregate", key=[], n="count(l)", sum="sum(float(l))", rows="count()"`), `{"n":2,"sum":19,"rows":3}`, ""},
 		{"JSON: null among objects", "in.jsonl", `{"l":[{"a":1},null]}` + "\n" + `{"l":[]}`, "", steps(`"explode", field=l`, `"filter", where="l == nil"`), `{"l":null}`, ""},
-		{"JSON: sorted", "in.jsonl", `{"l":[9,null,10]}`, "", steps(`"explode", field=l`, `"sort", by=[l]`), `{"l":10} {"l":9} {"l":null}`, "compares it as text"},
-		{"JSON: parts that are added", "in.jsonl", `{"s":{"a":9,"b":10}}`, "", steps(`"derive", s="s.a + s.b"`), `{"s":"910"}`, "+ concatenates them"},
+		{"JSON: sorted", "in.jsonl", `{"l":[9,null,10]}`, "", steps(`"explode", field=l`, `"sort", by=[l]`), "", "as text, but it is JSON"},
+		{"JSON: parts that are added", "in.jsonl", `{"s":{"a":9,"b":10}}`, "", steps(`"derive", s="s.a + s.b"`), "", "concatenates s.a as text"},
+		{"JSON: parts with a type", "in.jsonl", `{"s":{"a":9,"b":10}}`, "", steps(`"derive", s="int(s.a) + int(s.b)"`), `{"s":19}`, ""},
 		{"JSON: a list further down", "in.jsonl", `{"s":{"l":[1]}}`, "", steps(`"derive", s="s.l"`, `"explode", field=s`), "", "json("},
 		{"further down", "in.xml", `<r><p><l><t>a</t><t>b</t></l></p><p><l><t>c</t></l></p></r>`, "", nil, `{"l":{"t":["a","b"]}} {"l":{"t":["c"]}}`, ""},
 		{"beyond the first MiB", "in.xml", late, "", steps(`"explode", field=t`, `"aggregate", key=[t], n="count()"`), `{"t":"a","n":80000} {"t":"b","n":1} {"t":"c","n":1}`, ""},
-		{"a value that is an object elsewhere", "in.xml", `<r><p><c><city>Oslo</city></c></p><p><c><city l="it">Rome</city></c></p></r>`, "", steps(`"derive", c="c.city == 'Oslo'"`), `{"c":true} {"c":false}`, "append .text"},
-		{"a value that repeats elsewhere", "in.xml", `<r><p><c><tel>a</tel></c></p><p><c><tel>b</tel><tel>c</tel></c></p></r>`, "", steps(`"derive", c="c.tel == 'a'"`), `{"c":true} {"c":false}`, "select one element with [0]"},
-		{"the text of a column", "in.xml", `<r><p><v>2</v></p><p><v of="m">9</v></p></r>`, "", steps(`"derive", v="string(v)"`, `"limit", n=1`), `{"v":"2"}`, "append .text"},
+		{"a value that is an object elsewhere", "in.xml", `<r><p><c><city>Oslo</city></c></p><p><c><city l="it">Rome</city></c></p></r>`, "", steps(`"derive", c="c.city == 'Oslo'"`), "", ".text"},
+		{"its own text", "in.xml", `<r><p><c><city>Rome</city></c></p><p><c><city l="it">Rome</city></c></p></r>`, "", steps(`"derive", c="c.city.text == 'Rome'"`), `{"c":true} {"c":true}`, ""},
+		{"a value that repeats elsewhere", "in.xml", `<r><p><c><tel>a</tel></c></p><p><c><tel>b</tel><tel>c</tel></c></p></r>`, "", steps(`"derive", c="c.tel == 'a'"`), "", "select one element with [0]"},
+		{"as it is written", "in.xml", `<r><p><c><tel>a</tel></c></p><p><c><tel>b</tel><tel>c</tel></c></p></r>`, `, as_written=["c/tel"]`, steps(`"derive", c="c.tel == 'a'"`), `{"c":true} {"c":false}`, ""},
+		{"the text of a column", "in.xml", `<r><p><v>2</v></p><p><v of="m">9</v></p></r>`, "", steps(`"derive", v="string(v)"`, `"limit", n=1`), "", "append .text"},
 		{"a value beside a child", "in.xml", `<r><p><v>12 <unit>kg</unit></v></p><p><v><unit>g</unit>9</v></p></r>`, "", steps(`"derive", v="v.text"`), `{"v":"12"} {"v":"9"}`, ""},
 		{"JSON: only objects", "in.jsonl", `{"m":{"a":1,"b":2}}`, "", steps(`"explode", field=m`), `{"m":{"a":1,"b":2}}`, "derive values(m)"},
 		{"JSON: their values", "in.jsonl", `{"m":{"a":1,"b":2}}`, "", steps(`"derive", m="values(m)"`, `"explode", field=m`), `{"m":1} {"m":2}`, ""},
@@ -67,17 +70,16 @@ func TestQuotesInNestedListStringsAreReported(t *testing.T) {
 		return append(steps(`"derive", x="json(data.item.`+list+`)"`, `"explode", field=x`, `"select", fields=[x]`), extraSteps...)
 	}
 	checkAll(t, []fileCase{
-		{"string", "in.jsonl", text, "", exploded("tags", `"derive", x="string(x)"`), `{"x":"\"a\""} {"x":"\"b\""}`, quotes},
-		{"cast", "in.jsonl", text, "", exploded("tags", `"cast", x=string`), `{"x":"\"a\""} {"x":"\"b\""}`, quotes},
+		{"string", "in.jsonl", text, "", exploded("tags", `"derive", x="string(x)"`), "", quotes},
+		{"cast", "in.jsonl", text, "", exploded("tags", `"cast", x=string`), "", quotes},
+		{"declared JSON", "in.jsonl", text, `, types=["data=json"]`, exploded("tags", `"cast", x=string`), `{"x":"\"a\""} {"x":"\"b\""}`, ""},
 		{"the hint", "in.jsonl", text, "", exploded("tags", `"derive", x="get(x, '')"`), `{"x":"a"} {"x":"b"}`, ""},
 		{"a sink in JSON", "in.jsonl", text, "", exploded("tags"), `{"x":"a"} {"x":"b"}`, ""},
 		{"numbers", "in.jsonl", text, "", exploded("sizes", `"cast", x=string`), `{"x":"1"} {"x":"2"}`, ""},
 	})
 	dir := t.TempDir()
 	write(t, dir, "in.jsonl", text)
-	if got := run(t, dir, strings.Replace(readPipeline("in.jsonl", "", exploded("tags")...), "out.jsonl", "out.csv", 1)); got.err != nil || !strings.Contains(warnings(t, dir), quotes) {
-		t.Errorf("CSV sink: err = %v, warnings = %q; want a warning with %q", got.err, warnings(t, dir), quotes)
-	}
+	run(t, dir, strings.Replace(readPipeline("in.jsonl", "", exploded("tags")...), "out.jsonl", "out.csv", 1)).wantError(t, quotes)
 }
 
 func TestValuesAroundTheRowsStaySingle(t *testing.T) {

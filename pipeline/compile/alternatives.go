@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
@@ -18,9 +17,7 @@ import (
 // interpretation, called the alternative, is used only if the pipeline does not compile otherwise, or if the default
 // would give a wrong result. To decide, the compiler recompiles the pipeline with each alternative that might help.
 
-// alternativeKey returns the key that identifies the alternative. An XML column can have several alternatives, so
-// each of their keys consists of a prefix and the element's path. The prefixes contain a space, so they cannot be
-// confused with an XML name.
+// alternativeKey returns the key that identifies the alternative.
 func alternativeKey(a *lint.AmbiguousColumn) graph.Ref {
 	source := cmp.Or(a.Source.Reopens, a.Source.Name)
 	switch a.Kind {
@@ -28,29 +25,19 @@ func alternativeKey(a *lint.AmbiguousColumn) graph.Ref {
 		return graph.Ref{Block: source, Field: untidyPrefix + a.Field.Name}
 	case infer.RowText:
 		return graph.Ref{Block: source, Field: rowTextKey}
-	case infer.SingleValue:
-		return graph.Ref{Block: source, Field: singlePrefix + a.Path}
-	case infer.PlainValue:
-		return graph.Ref{Block: source, Field: plainPrefix + a.Path}
 	}
 	return graph.Ref{Block: source, Field: a.Field.Name}
 }
 
-const singlePrefix, plainPrefix, untidyPrefix, rowTextKey = "single ", "plain ", "untidy ", "row text"
+const untidyPrefix, rowTextKey = "untidy ", "row text"
 
 // applyReadAlternatives applies the alternatives that change how a source's files are converted. It must run before
 // schema inference.
 func (s *scenario) applyReadAlternatives(b *graph.Block) {
 	opts := b.FileOptions()
-	shapes := *cmp.Or(opts.XML, &plan.XMLShapes{Infer: true})
 	for r := range s.alternatives {
 		if r.Block != b.Name {
 			continue
-		}
-		if path, ok := strings.CutPrefix(r.Field, singlePrefix); ok && opts.SourceFormat == "xml" {
-			shapes.SingleValues, opts.XML = append(shapes.SingleValues, path), &shapes
-		} else if path, ok := strings.CutPrefix(r.Field, plainPrefix); ok && opts.SourceFormat == "xml" {
-			shapes.PlainValues, opts.XML = append(shapes.PlainValues, path), &shapes
 		}
 		opts.SimpleHeader, b.ReadOptions = opts.SimpleHeader || r.Field == "", &opts
 	}
@@ -103,9 +90,9 @@ func (s *scenario) applyAlternatives(b *graph.Block, t *infer.Table) {
 			continue
 		}
 		a := &lint.AmbiguousColumn{Alternative: alternative, Source: b}
-		if a.Chosen = s.alternatives[alternativeKey(a)]; a.Chosen && a.Kind == infer.PaddedNumber {
+		if a.Chosen = a.Path == "" && s.alternatives[alternativeKey(a)]; a.Chosen && a.Kind == infer.PaddedNumber {
 			t.Retype(a.Field, a.Field.Type) // decoders reject 09 unless the type is declared explicitly
-		} else if a.Chosen && a.Kind != infer.SimpleHeader && a.Path == "" {
+		} else if a.Chosen && a.Kind != infer.SimpleHeader {
 			t.Retype(a.Field, "")
 		}
 		s.ambiguous = append(s.ambiguous, a)

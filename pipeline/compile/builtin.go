@@ -77,6 +77,7 @@ func (s *scenario) checkBuiltinStep(b *graph.Block, name lang.Value) {
 		c.In = plainFields(b.InSchema)
 	}
 	defs[at].Check(c)
+	s.linter.CheckStep(b)
 }
 
 // expandAsQuery compiles a step that is defined by a SQL query.

@@ -19,7 +19,7 @@
 //   - gotypes: the user's Go code
 //   - external: the arguments and files of Python steps and exec steps
 //   - access: secrets, egress, tokens and metrics endpoints
-//   - lint: warnings about expressions and inferred columns
+//   - lint: mistakes in expressions and inferred columns
 //   - cdc: the rules for change data capture
 //   - routing: the edges for streams and rejected rows
 //   - placement: slices, copies and regions

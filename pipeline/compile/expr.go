@@ -72,10 +72,6 @@ func (s *scenario) parseExpr(v lang.Value, offset int, src string, in *graph.Sch
 		s.reportExprError(v, offset, src, err)
 		return nil
 	}
-	if n.OrdersJSONMembers() {
-		s.Diags.Add(lang.CodeType, v.At(offset), len(src), "JSON members are text, so this expression compares them alphabetically").Warn().
-			WithHint("wrap each member in float(…) to compare numbers, or in string(…) to compare text")
-	}
 	e := lint.Expr{Node: n, Stream: stream, In: in, Pos: v.At(offset), Width: len(src)}
 	s.linter.CheckExpr(e, src)
 	s.dependsOnScale = s.dependsOnScale || numeric.DependsOnScale(n)

@@ -117,14 +117,13 @@ func (s *scenario) resolve() {
 			return
 		}
 	}
-	s.linter.CheckTextOrdering()
 	s.linter.CheckAmbiguousColumns(s.ambiguous)
 	s.checkFileConflicts()
 	s.checkManagedTables()
 	s.checkPartitioning()
 	access.CheckUsable(s.Graph)
 	s.compileQualityRules()
-	s.linter.CheckCollations()
+	s.linter.CheckComparisons()
 	s.linter.CheckIncrementalReads()
 	s.checkStreaming()
 	cdc.Check(s.Graph, s.loader, s.proposedWidenings)

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile/graph"
+	"github.com/runink/runink/pipeline/compile/lint"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 )
@@ -214,8 +215,12 @@ func (s *scenario) parseTimeColumns(b *graph.Block, t *plan.Timed) {
 			}
 			fixed := t.Window == plan.Tumbling || t.Window == plan.Sliding
 			if fixed && slices.ContainsFunc(streams, func(st *graph.Stream) bool { return isWindowEnd(st.Block, v.Text) }) {
-				s.Diags.Add(lang.CodeValue, v.At(0), len(v.Text), "%q is the first instant after an upstream window, so a window that ends on a boundary of %s is counted in the next period", v.Text, b.Name).Warn().
+				s.Diags.Add(lang.CodeValue, v.At(0), len(v.Text), "%q is the first instant after an upstream window, so a window that ends on a boundary of %s is counted in the next period", v.Text, b.Name).
 					WithHint("use the upstream window's window_start in time=")
+			}
+			if zone := lint.ForeignZone(f); zone != "" && fixed && t.Every%(24*time.Hour) == 0 && w.AST.Arg("zone") == nil && !b.Step.SQL {
+				s.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "the days of this window begin in UTC, but the file's timestamps are in time zone %s", zone).
+					WithHint("add zone=%q to @window to use that time zone, or zone=\"UTC\" to use UTC", zone)
 			}
 		}
 		t.Times = append(t.Times, plan.Time{Column: v.Text, MaxLag: lag})

@@ -176,7 +176,7 @@ func keepBackslashes(src string) string {
 func UnquotedColumn(src string, fields []plan.Field) string {
 	var quoted []string
 	for _, f := range fields {
-		if !isIdentifier(f.Name) && !isBareName(f.Name) && strings.ContainsFunc(f.Name, unicode.IsLetter) {
+		if !isIdentifier(f.Name) && !isBareName(f.Name) && !slices.Contains(keywords, f.Name) && strings.ContainsFunc(f.Name, unicode.IsLetter) {
 			quoted = append(quoted, f.Name)
 		}
 	}
@@ -186,7 +186,7 @@ func UnquotedColumn(src string, fields []plan.Field) string {
 			i = closingQuote(code, i)
 			continue
 		}
-		if i > 0 && isWordChar(code[i-1]) {
+		if i > 0 && (isWordChar(code[i-1]) || code[i-1] == '.') {
 			continue
 		}
 		for _, column := range quoted {

@@ -218,9 +218,7 @@ var functions = []Function{
 	{
 		groupJSON, "get(json, path)", "the text of the JSON member at `path`, or null if there is none. The path `\"\"` returns a JSON string " +
 			"itself, without its quotes. For a column `order`, `order.items[0].name` is the same as `get(order, \"items.0.name\")`. " +
-			"Paths do not support wildcards. Put a key with special characters in brackets: `attrs['http.status']`. Numbers in JSON " +
-			"and XML are also returned as text, so write `float(order.total)` before you sort or compare them. The members of a " +
-			"struct [can keep their types](schema-inference.md#ambiguous-columns)",
+			"Paths do not support wildcards. Put a key with special characters in brackets: `attrs['http.status']`. See [members](#members)",
 		[]Example{{`get(json("{\"user\": {\"name\": \"Ada\"}}"), "user.name")`, `"Ada"`}, {`get(split("a;b", ";"), "2")`, `null`}},
 		[]Form{{Call: ops.Get}},
 	},

@@ -111,14 +111,6 @@ func (n *Node) IsJSONMember() bool {
 	return n.Op == OpCall && n.Name == "get" && !n.converted || n.Op == OpElse && n.Args[0].IsJSONMember()
 }
 
-// OrdersJSONMembers reports whether n compares two JSON members with <, <=, > or >=.
-func (n *Node) OrdersJSONMembers() (orders bool) {
-	n.walk(func(m *Node) {
-		orders = orders || slices.Contains([]Op{OpLt, OpLe, OpGt, OpGe}, m.Op) && m.Args[0].IsJSONMember() && m.Args[1].IsJSONMember()
-	})
-	return orders
-}
-
 // inList builds `x in column` for a column of lists.
 func (p *builder) inList(x *Node, right ast.Node) (*Node, error) {
 	list, err := p.node(right)

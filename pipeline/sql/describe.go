@@ -54,13 +54,17 @@ func (b *binder) summarize(place syntax.At, c *logical.Column, g *grouping, rows
 		return statistic(c.Type.IsNumber() || c.Type.HasDate(), "quantile_disc", x, &syntax.Literal{At: place, Kind: syntax.Number, Text: fraction})
 	}
 	isOrdered := needsKey(c.Type) || !logical.IsJSON(c.Type) && sortsAsText(c.Type)
+	var ordered syntax.Expr = x
+	if c.Type == types.Text { // The summary shows the type, so the compiler need not ask whether such text stands for numbers.
+		ordered = &syntax.Binary{At: place, Op: "||", Left: x, Right: &syntax.Literal{At: place, Kind: syntax.String}}
+	}
 	distinct := count(asKey(keyOf(logical.ColumnRef(c, at))))
 	distinct.Function = "count_distinct"
 	nulls := arithmetic(at, "-", rows, g.add(at, count(logical.ColumnRef(c, at))))
 	percentage := arithmetic(at, "/", arithmetic(at, "*", nulls, logical.IntLiteral(100, at)), nullIfZero(rows))
 	return []target{
-		{"min", statistic(isOrdered, "min", x)},
-		{"max", statistic(isOrdered, "max", x)},
+		{"min", statistic(isOrdered, "min", ordered)},
+		{"max", statistic(isOrdered, "max", ordered)},
 		{"approx_unique", g.add(at, distinct)},
 		{"avg", statistic(c.Type.IsNumber(), "avg", x)},
 		{"std", statistic(c.Type.IsNumber(), "stddev", x)},

@@ -39,12 +39,12 @@ func TestFirstNullAfterSample(t *testing.T) {
 	}
 }
 
-func TestWindowByWindowEndWarns(t *testing.T) {
+func TestWindowByWindowEndIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		follow        bool
 		first, second string
-		warns         bool
+		isRefused     bool
 	}{
 		"tumbling":     {true, "tumbling=10s", "tumbling=1m, time=ended", true},
 		"sliding":      {true, "tumbling=10s", "sliding=2m, every=1m, time=ended", true},
@@ -69,8 +69,8 @@ func TestWindowByWindowEndWarns(t *testing.T) {
 
 @dlq("file://rejected.jsonl")`, c.follow, c.first, c.second))
 			s.must(err)
-			if text := r.Diags.Render(); r.Diags.HasErrors() || strings.Contains(text, "counted in the next period") != c.warns {
-				t.Errorf("want warning = %t, got diagnostics:\n%s", c.warns, text)
+			if text := r.Diags.Render(); r.Diags.HasErrors() != c.isRefused || strings.Contains(text, "counted in the next period") != c.isRefused {
+				t.Errorf("want error = %t, got diagnostics:\n%s", c.isRefused, text)
 			}
 		})
 	}

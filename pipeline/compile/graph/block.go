@@ -69,7 +69,7 @@ type Block struct {
 	Guesses map[string]logical.Guess
 	// SampledShapes is the result of infer.Table.SampledShapes for a source without a contract.
 	SampledShapes map[string]string
-	// OrderedFallbacks lists the FallbackColumns that some block orders.
+	// OrderedFallbacks lists the FallbackColumns and NumericTextColumns whose use by some block needs their type.
 	OrderedFallbacks []string
 	// Reopens names the source whose file this source of a query reads again. Both must get the same columns.
 	Reopens     string

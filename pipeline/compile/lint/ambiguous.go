@@ -34,8 +34,6 @@ func (a *AmbiguousColumn) IsLikelyMisread() bool {
 	switch a.Kind {
 	case infer.Identifier:
 		return !a.isOrdered && !a.isComputed && a.Likely
-	case infer.SingleValue, infer.PlainValue:
-		return a.isUsedAsScalar
 	case infer.ClockDuration, infer.PaddedNumber:
 		return a.Conflicts && a.isOrdered
 	case infer.SpanText:
@@ -50,11 +48,17 @@ func (a *AmbiguousColumn) IsLikelyMisread() bool {
 	return false
 }
 
+// isAsWritten reports whether the source lists the XML element in as_written=.
+func (a *AmbiguousColumn) isAsWritten() bool {
+	shapes := a.Source.FileOptions().XML
+	return shapes != nil && slices.Contains(shapes.SingleValues, a.Path)
+}
+
 // columnOrigins maps a column to the ambiguous source columns whose values it copies unchanged.
 type columnOrigins map[graph.Ref][]*AmbiguousColumn
 
-// CheckAmbiguousColumns records how the pipeline uses its ambiguous source columns, and warns if the chosen
-// interpretation may be wrong.
+// CheckAmbiguousColumns records how the pipeline uses its ambiguous source columns, and reports a chosen
+// interpretation that may be wrong.
 func (l *Linter) CheckAmbiguousColumns(ambiguous []*AmbiguousColumn) {
 	if len(ambiguous)+len(l.sampled) == 0 {
 		return
@@ -69,19 +73,22 @@ func (l *Linter) CheckAmbiguousColumns(ambiguous []*AmbiguousColumn) {
 			continue
 		}
 		origins.recordKeyUses(b)
-		l.warnOfQuotedColumns(b)
+		l.checkQuotedColumns(b)
 		if b.OutSchema != nil && b.Step != nil {
 			l.propagateOrigins(b, origins)
 		}
 	}
 	for _, e := range l.expressions {
 		origins.recordExpressionUses(e)
+		if e.isSQL {
+			continue
+		}
 		origins.recordScalarUses(e)
-		l.warnOfMemberOfList(e)
-		l.warnOfQuotedText(e)
+		l.checkMemberOfList(e)
+		l.checkQuotedText(e)
 	}
 	for _, a := range ambiguous {
-		l.warnOfAmbiguousColumn(a)
+		l.reportAmbiguousColumn(a)
 	}
 }
 
@@ -229,27 +236,34 @@ func (o columnOrigins) recordExpressionUses(e Expr) {
 	})
 }
 
-func (l *Linter) warnOfAmbiguousColumn(a *AmbiguousColumn) {
+func (l *Linter) reportAmbiguousColumn(a *AmbiguousColumn) {
 	name := a.Field.Name
-	warn := func(format string, args ...any) *lang.Diagnostic {
-		return l.Diags.Add(lang.CodeContract, a.Source.Pos, a.Source.Width(), "source %q: column %q "+format, append([]any{a.Source.Name, name}, args...)...).Warn()
+	refuse := func(format string, args ...any) *lang.Diagnostic {
+		return l.Diags.Add(lang.CodeContract, a.Source.Pos, a.Source.Width(), "source %q: column %q "+format, append([]any{a.Source.Name, name}, args...)...)
 	}
+	warn := func(format string, args ...any) *lang.Diagnostic { return refuse(format, args...).Warn() }
+	const eachRowsShape = `; to read each row as it is written, add as_written=[%q] to @source`
 	const textOrNumber = `declare the type on @source: types=["%s=string"] or types=["%[1]s=float64"]`
 	switch {
 	case a.Kind == infer.Identifier && a.Chosen:
 		warn("is read as text because %s looks like an identifier, and reading it as a number would alter it", a.Example).WithHint(textOrNumber, name)
 	case a.Kind == infer.Identifier && (a.Likely || a.isKey || a.Uneven && !a.isComputed && !a.isOrdered):
 		warn("is read as a number, so values such as %s lose their original formatting", a.Example).WithHint(textOrNumber, name)
+	case a.isUsedAsScalar && a.isAsWritten():
 	case a.Kind == infer.SingleValue && a.isUsedAsScalar:
-		warn("has multiple %s elements in some rows, where an expression gets the whole list as text", a.Path).WithHint("select one element with [0], or wrap the path in json(…) and explode it")
+		refuse("has multiple %s elements in some rows, so an expression would get the whole list as text", a.Path).
+			WithHint("select one element with [0], or wrap the path in json(…) and explode it"+eachRowsShape, a.Path)
 	case a.Kind == infer.PlainValue && a.isUsedAsScalar:
-		warn("has %s elements with attributes or children in some rows, where an expression gets the whole object as text", a.Path).WithHint("append .text to get the element's own text in every row")
+		refuse("has %s elements with attributes or children in some rows, so an expression would get the whole object as text", a.Path).
+			WithHint("append .text to get the element's own text in every row"+eachRowsShape, a.Path)
 	case a.Kind == infer.ShortClock && a.isOrdered:
-		warn("is text, so times such as %s are ordered alphabetically", a.Example).WithHint(`if the values are hours and minutes, derive duration(%s + ':00')`, name)
+		refuse("is text, so times such as %s would be ordered alphabetically", a.Example).
+			WithHint(`if the values are hours and minutes, derive duration(%s + ':00'); types=["%[1]s=string"] on @source confirms alphabetical order`, name)
 	case a.Kind == infer.DecimalText && a.Chosen:
 		warn("contains decimals but is read as text because the pipeline uses it as text").WithHint(`declare types=["%s=string"] on @source, or use the column as a number`, name)
 	case a.Kind == infer.ClockDuration && !a.Chosen && a.IsLikelyMisread():
-		warn("is text, so durations such as %s are ordered alphabetically", a.Example).WithHint(`add types=["%s=duration"] to @source`, name)
+		refuse("is text, so durations such as %s would be ordered alphabetically", a.Example).
+			WithHint(`add types=["%s=duration"] to @source; "%[1]s=string" confirms alphabetical order`, name)
 	case a.Kind == infer.TypedMembers && !a.Chosen && a.textMember != "":
 		warn("contains numbers in the file, but %s is read as text", a.textMember).WithHint(`add types=["%s=%s"] to @source to give the members the types that they have in the file`, name, infer.Typed)
 	}

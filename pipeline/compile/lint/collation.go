@@ -24,8 +24,9 @@ const (
 	ordering
 )
 
-// databaseText is a source column that its database does not compare by its bytes.
-type databaseText struct {
+// trackedText is text whose bytes may not compare as its values do: a source column for which its database has a rule,
+// or text that stands for another type.
+type trackedText struct {
 	source       *graph.Block
 	column, rule string
 	wrongFrom    textUse
@@ -34,15 +35,18 @@ type databaseText struct {
 	isType bool
 	// ifNative is set if only the connector can tell whether the rule applies. See connector.TextCheck.Prefix.
 	ifNative string
+	// doubt is set if the text does not come from a database.
+	doubt *doubt
 }
 
-// CheckCollations reports blocks whose results can differ from the database's, because the engine compares text by its
-// bytes.
-func (l *Linter) CheckCollations() {
-	texts, reported := map[graph.Ref][]*databaseText{}, map[*databaseText]bool{}
+// CheckComparisons reports blocks whose results can be wrong, or differ from the database's, because the engine compares
+// text by its bytes.
+func (l *Linter) CheckComparisons() {
+	texts, reported := map[graph.Ref][]*trackedText{}, map[*trackedText]bool{}
 	for _, b := range l.Blocks {
-		if len(texts) > 0 && b.InSchema != nil {
-			c := collationCheck{Linter: l, b: b, texts: texts, reported: reported, inputs: b.Inputs, fields: b.InSchema.Fields}
+		c := comparisonCheck{Linter: l, b: b, texts: texts, reported: reported, inputs: b.Inputs, results: map[string][]*trackedText{}}
+		if b.InSchema != nil && (len(texts) > 0 || slices.ContainsFunc(b.InSchema.Fields, isNested) || b.Right != nil) {
+			c.fields = b.InSchema.Fields
 			c.checkBlock()
 		}
 		if b.OutSchema == nil {
@@ -52,41 +56,47 @@ func (l *Linter) CheckCollations() {
 			if f.Type != "string" {
 				continue
 			}
-			out := graph.Ref{Block: b.Name, Field: f.Name}
-			if own := databaseTextsOf(b, f.Name); own != nil {
-				texts[out] = own
-			} else if slices.Contains(b.FallbackColumns, f.Name) {
-				texts[out] = []*databaseText{{source: b, column: f.Name, rule: asFallback, wrongFrom: ordering, isType: true}}
+			own := databaseTextsOf(b, f.Name)
+			if own == nil {
+				own = c.doubtsAbout(f.Name)
 			}
 			for _, from := range b.FromFields[f.Name] {
 				for _, t := range texts[from] {
-					if !slices.Contains(texts[out], t) && (!t.isType || b.SampledShape(f.Name) != "" || t.rule == asFallback && isCopy(b, f.Name)) {
-						texts[out] = append(texts[out], t)
+					if !slices.Contains(own, t) && t.doubt == nil && (!t.isType || b.SampledShape(f.Name) != "") {
+						own = append(own, t)
 					}
 				}
 			}
+			if len(own) > 0 {
+				texts[graph.Ref{Block: b.Name, Field: f.Name}] = own
+			}
 		}
 		for _, rule := range b.Quality { // Rules about duplicates and references are blocks of their own.
-			c := collationCheck{Linter: l, b: b, texts: texts, reported: reported, inputs: []*graph.Stream{b.Output}, fields: b.OutSchema.Fields, rule: &rule}
+			c := comparisonCheck{Linter: l, b: b, texts: texts, reported: reported, inputs: []*graph.Stream{b.Output}, fields: b.OutSchema.Fields, rule: &rule}
 			c.expression(rule.Condition)
 		}
 	}
 }
 
+func isNested(f plan.Field) bool {
+	kind, _ := expr.KindOf(f.Type)
+	return kind == expr.JSON
+}
+
 // databaseTextsOf returns nil unless b is a database source that has its own rule for a string column.
-func databaseTextsOf(b *graph.Block, column string) []*databaseText {
+func databaseTextsOf(b *graph.Block, column string) []*trackedText {
 	scheme := plan.Scheme(b.URI)
 	if b.Kind != plan.KindSource || scheme != "mysql" && scheme != "postgres" || column == b.Operation || b.AST.Head.Arg("collation") != nil {
 		return nil
 	}
 	native, isNative := strings.CutPrefix(b.SampledShapes[column], sql.NativePrefix)
 	_, collation, _ := strings.Cut(native, ":")
-	t := &databaseText{source: b, column: column, rule: "by the collation " + collation}
+	t := &trackedText{source: b, column: column, rule: "by the collation " + collation}
 	switch {
 	case scheme == "mysql" && b.IsUnsampledDatabaseText(column):
 		t.rule = "by a collation, which the @contract hides"
 	case b.IsUnsampledDatabaseText(column):
-		return []*databaseText{
+		return []*trackedText{
 			{source: b, column: column, ifNative: connector.NativeCollated},
 			{source: b, column: column, ifNative: connector.NativeSorted, wrongFrom: ordering},
 		}
@@ -100,7 +110,7 @@ func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 	case scheme == "mysql" && native == "enum":
 		t.rule, t.wrongFrom = "as an enum with a collation", matching
 	case native == "bpchar":
-		t.rule, t.wrongFrom, t.isType = "without its padding", matching, true
+		t.rule, t.wrongFrom, t.isType = withoutPadding, matching, true
 	default:
 		groups, sorts := sql.TextAbilities(native)
 		if sorts {
@@ -111,34 +121,29 @@ func databaseTextsOf(b *graph.Block, column string) []*databaseText {
 			t.wrongFrom = ordering
 		}
 	}
-	return []*databaseText{t}
+	return []*trackedText{t}
 }
 
 const (
-	asNumber = "as a number"
-	asType   = "as the type "
-	// This does not come from a database.
-	asFallback = "as the type that inference could not give it"
+	asNumber       = "as a number"
+	asType         = "as the type "
+	withoutPadding = "without its padding"
 )
 
-func isCopy(b *graph.Block, column string) bool {
-	source, _ := b.SourceOfColumn(column)
-	return source != nil
-}
-
-// collationCheck examines the comparisons of one block.
-type collationCheck struct {
+// comparisonCheck examines the comparisons of one block.
+type comparisonCheck struct {
 	*Linter
 	b        *graph.Block
 	rule     *plan.Quality // set if one of its rules is examined instead
 	inputs   []*graph.Stream
-	texts    map[graph.Ref][]*databaseText
-	reported map[*databaseText]bool // true after an error, and false after a warning
-	fields   []plan.Field           // the columns that expressions can read
-	aliases  map[string][]*databaseText
+	texts    map[graph.Ref][]*trackedText
+	reported map[*trackedText]bool // true after an error, and false after a warning
+	fields   []plan.Field          // the columns that expressions can read
+	aliases  map[string][]*trackedText
+	results  map[string][]*trackedText // of the columns that the step computes
 }
 
-func (c *collationCheck) checkBlock() {
+func (c *comparisonCheck) checkBlock() {
 	c.expression(c.b.When)
 	st := c.b.Step
 	if st == nil || c.b.OutSchema == nil {
@@ -159,7 +164,7 @@ func (c *collationCheck) checkBlock() {
 	for _, on := range st.On {
 		c.use(matching, slices.Concat(c.column(on.Left), c.rightColumn(on.Right)))
 	}
-	c.aliases = map[string][]*databaseText{}
+	c.aliases = map[string][]*trackedText{}
 	for _, e := range st.Exprs {
 		switch props.Exprs {
 		case operator.ExprsComputed:
@@ -171,27 +176,34 @@ func (c *collationCheck) checkBlock() {
 		}
 	}
 	for _, e := range st.Formulas {
-		c.expression(e.Expr)
+		c.results[e.Name] = c.expression(e.Expr)
 	}
 	c.expression(st.Where)
 }
 
 // define lets the step's later expressions read a column that it adds.
-func (c *collationCheck) define(e plan.Named, texts []*databaseText) {
-	if plan.FieldIndex(c.fields, e.Name) < 0 {
-		c.fields, c.aliases[e.Name] = append(slices.Clip(c.fields), plan.Field{Name: e.Name, Type: e.Type, Nullable: true}), texts
+func (c *comparisonCheck) define(e plan.Named, texts []*trackedText) {
+	c.results[e.Name] = texts
+	if plan.FieldIndex(c.fields, e.Name) >= 0 {
+		return
 	}
+	f := plan.Field{Type: e.Type}
+	if c.b.RightSchema != nil && c.b.RightSchema.Field(e.Expr) != nil {
+		f = *c.b.RightSchema.Field(e.Expr)
+	}
+	f.Name, f.Nullable = e.Name, true
+	c.fields, c.aliases[e.Name] = append(slices.Clip(c.fields), f), texts
 }
 
-func (c *collationCheck) column(name string) []*databaseText {
-	texts := c.aliases[name]
+func (c *comparisonCheck) column(name string) []*trackedText {
+	texts := slices.Concat(c.aliases[name], c.doubtsAboutJSON(name))
 	for _, in := range c.inputs {
 		texts = slices.Concat(texts, c.texts[graph.Ref{Block: in.Block.Name, Field: name}])
 	}
 	return texts
 }
 
-func (c *collationCheck) rightColumn(name string) []*databaseText {
+func (c *comparisonCheck) rightColumn(name string) []*trackedText {
 	if c.b.Right == nil {
 		return nil
 	}
@@ -199,7 +211,7 @@ func (c *collationCheck) rightColumn(name string) []*databaseText {
 }
 
 // call is like expression, for an aggregate or window call.
-func (c *collationCheck) call(src string) (result []*databaseText) {
+func (c *comparisonCheck) call(src string) (result []*trackedText) {
 	call, ok := expr.SplitCall(src)
 	if !ok {
 		return c.expression(src)
@@ -223,11 +235,14 @@ func (c *collationCheck) call(src string) (result []*databaseText) {
 			}
 		}
 	}
+	if call.Name == "string_agg" {
+		return slices.DeleteFunc(result, func(t *trackedText) bool { return t.doubt != nil })
+	}
 	return result
 }
 
 // expression checks the comparisons in src, and returns the rules that apply to its result.
-func (c *collationCheck) expression(src string) []*databaseText {
+func (c *comparisonCheck) expression(src string) []*trackedText {
 	n, err := expr.Parse(src, c.fields, c.Params.List)
 	if err != nil { // It is empty or a setting, or the step has reported the error.
 		return nil
@@ -236,18 +251,23 @@ func (c *collationCheck) expression(src string) []*databaseText {
 }
 
 var (
-	orderingOperations = []string{"<", "<=", ">", ">=", "min", "max", "sql_least", "sql_greatest"}
+	orderingFunctions  = []string{"min", "max", "sql_least", "sql_greatest"}
 	matchingOperations = []string{"indexOf", "lastIndexOf", "sql_regexp_extract", "sql_regexp_replace"} // besides all predicates
 )
 
-func (c *collationCheck) node(n *expr.Node) (texts []*databaseText) {
+func (c *comparisonCheck) node(n *expr.Node) []*trackedText {
+	var operands [][]*trackedText
 	for _, arg := range n.Args {
-		texts = append(texts, c.node(arg)...)
+		operands = append(operands, c.node(arg))
 	}
+	c.checkDoubtfulOperands(n, operands)
+	texts := slices.Concat(operands...)
 	switch name := cmp.Or(n.Name, string(n.Op)); {
-	case n.Op == expr.OpField && n.Kind == expr.String:
+	case n.Op == expr.OpField && (n.Kind == expr.String || n.Kind == expr.JSON):
 		return c.column(name)
-	case slices.Contains(orderingOperations, name):
+	case isInequality(n):
+		c.use(ordering, slices.DeleteFunc(slices.Clone(texts), func(t *trackedText) bool { return t.doubt != nil }))
+	case slices.Contains(orderingFunctions, name):
 		c.use(ordering, texts)
 	case n.Kind == expr.Bool && n.Op != expr.OpIsNull, slices.Contains(matchingOperations, name):
 		c.use(matching, texts)
@@ -255,28 +275,43 @@ func (c *collationCheck) node(n *expr.Node) (texts []*databaseText) {
 	if n.Kind != expr.String {
 		return nil
 	}
-	return slices.DeleteFunc(texts, func(t *databaseText) bool { return t.isType && n.Op != expr.OpElse && n.Op != expr.OpIf })
+	texts = slices.DeleteFunc(texts, func(t *trackedText) bool { return t.isType && n.Op != expr.OpElse && n.Op != expr.OpIf })
+	return append(texts, c.doubtsAboutMember(n)...)
 }
 
-// use reports the columns whose bytes are not good enough. It is an error if a query groups or matches them, or if
-// they are changes from MySQL or in a changelog, and otherwise a warning.
-func (c *collationCheck) use(use textUse, texts []*databaseText) {
-	b := c.b
-	isSQL, name, pos := b.Step != nil && b.Step.SQL, cmp.Or(b.Query, b).Name, b.Pos
+func isInequality(n *expr.Node) bool {
+	return slices.Contains([]expr.Op{expr.OpLt, expr.OpLe, expr.OpGt, expr.OpGe}, n.Op)
+}
+
+func (c *comparisonCheck) isSQL() bool { return c.rule == nil && c.b.Step != nil && c.b.Step.SQL }
+
+// place returns the name and the position of what is examined.
+func (c *comparisonCheck) place() (string, plan.Pos) {
 	if c.rule != nil {
-		isSQL, name, pos = false, c.rule.Name, c.rule.Pos
+		return c.rule.Name, c.rule.Pos
 	}
+	return cmp.Or(c.b.Query, c.b).Name, c.b.Pos
+}
+
+// use reports the columns whose bytes are not good enough. Built-in steps promise to compare text by its bytes, so a
+// collation is only a warning there, unless the text is in changes from MySQL or in a changelog.
+func (c *comparisonCheck) use(use textUse, texts []*trackedText) {
+	b, isSQL := c.b, c.isSQL()
+	name, pos := c.place()
 	for _, t := range texts {
-		refuses := isSQL && t.wrongFrom < ordering || t.source.Operation != "" && (plan.Scheme(t.source.URI) == "mysql" || b.IsChangelog())
+		if t.doubt != nil {
+			if use == ordering {
+				c.reportDoubt("orders", t)
+			}
+			continue
+		}
+		ordersOtherType := use == ordering && t.isType && t.rule != withoutPadding
+		refuses := ordersOtherType || isSQL && t.wrongFrom < ordering || t.source.Operation != "" && (plan.Scheme(t.source.URI) == "mysql" || b.IsChangelog())
 		refused, reported := c.reported[t]
-		if use < t.wrongFrom || isSQL && t.isType && t.rule != asFallback || refused || reported && !refuses {
+		if use < t.wrongFrom || isSQL && t.isType || refused || reported && !refuses {
 			continue
 		}
 		c.reported[t] = refuses
-		if t.rule == asFallback {
-			c.reportFallbackOrder(t, name, pos)
-			continue
-		}
 		if t.ifNative != "" {
 			t.source.TextChecks = append(t.source.TextChecks, connector.TextCheck{Block: name, Column: t.column, Prefix: t.ifNative, Refuses: refuses})
 			continue

@@ -21,12 +21,16 @@ type sampledJSON struct {
 	listPaths  map[string]bool // see infer.Table.ListPaths
 	noLists    bool            // no top-level value is a list
 	hasStrings bool            // some values are strings that explode extracted from lists
+	keepsJSON  bool            // the user has asked for JSON, in types= or by using SQL
 }
+
+// hasUnwantedQuotes reports whether the text of some values has quotes that the user may not expect.
+func (s sampledJSON) hasUnwantedQuotes() bool { return s.hasStrings && !s.keepsJSON }
 
 // RecordSample records what the sample t revealed about the lists in column f of a source.
 func (l *Linter) RecordSample(source *graph.Block, f *plan.Field, t *infer.Table) {
 	if paths := t.ListPaths(f.Name); len(paths) > 0 || f.Type == "json" && t.HasNoLists(f.Name) {
-		l.sampled[graph.Ref{Block: source.Name, Field: f.Name}] = sampledJSON{listPaths: paths, noLists: t.HasNoLists(f.Name)}
+		l.sampled[graph.Ref{Block: source.Name, Field: f.Name}] = sampledJSON{listPaths: paths, noLists: t.HasNoLists(f.Name), keepsJSON: source.FileOptions().Types[f.Name] == "json"}
 	}
 }
 
@@ -37,13 +41,14 @@ func (l *Linter) propagateSampledMember(b *graph.Block, to graph.Ref, n *expr.No
 	}
 	part := n.Args[0]
 	prefix, listPaths := strings.Join(slices.DeleteFunc(slices.Clone(part.Path), isIndex), "/")+"/", map[string]bool{}
-	for path, hasText := range l.sampled[graph.Ref{Block: b.Inputs[0].Block.Name, Field: part.Args[0].Name}].listPaths {
+	column := l.sampled[graph.Ref{Block: b.Inputs[0].Block.Name, Field: part.Args[0].Name}]
+	for path, hasText := range column.listPaths {
 		if subpath, ok := strings.CutPrefix(path+"/", prefix); ok && (subpath != "" || !isIndex(part.Path[len(part.Path)-1])) {
 			listPaths[strings.TrimSuffix(subpath, "/")] = hasText
 		}
 	}
 	if len(listPaths) > 0 {
-		l.sampled[to] = sampledJSON{listPaths: listPaths}
+		l.sampled[to] = sampledJSON{listPaths: listPaths, keepsJSON: column.keepsJSON}
 	}
 }
 
@@ -54,48 +59,51 @@ func (l *Linter) explodedSample(b *graph.Block, column sampledJSON) sampledJSON 
 		l.Diags.Add(lang.CodeType, b.Pos, b.Width(), "no sampled value of %q is a list, so step %q passes the values through unchanged", name, b.Name).Warn().
 			WithHint("derive values(%s) to get the values of an object, or json(%[1]s.NAME) to get a nested list; for XML, use lists= on @source to read an element as a list", name)
 	}
-	listPaths := maps.Clone(column.listPaths)
+	listPaths, keepsJSON := maps.Clone(column.listPaths), column.keepsJSON || b.Step.SQL
 	if _, nested := listPaths[infer.InnerLists("")]; nested {
 		delete(listPaths, infer.InnerLists(""))
-		return sampledJSON{listPaths: listPaths}
+		return sampledJSON{listPaths: listPaths, keepsJSON: keepsJSON}
 	}
 	delete(listPaths, "")
-	return sampledJSON{listPaths: listPaths, hasStrings: column.listPaths[""]}
+	return sampledJSON{listPaths: listPaths, hasStrings: column.listPaths[""], keepsJSON: keepsJSON}
 }
 
-// warnOfQuotedColumns warns if a cast or a sink converts an exploded JSON column to text, because its strings then
+// checkQuotedColumns reports an error if a cast or a sink converts an exploded JSON column to text, because its strings then
 // keep their quotes.
-func (l *Linter) warnOfQuotedColumns(b *graph.Block) {
+func (l *Linter) checkQuotedColumns(b *graph.Block) {
 	for _, f := range b.InSchema.Fields {
 		printed := b.Kind == plan.KindSink && (b.Format == "csv" || b.Format == "xlsx") || b.Properties().Exprs == operator.ExprsCast &&
 			slices.ContainsFunc(b.Step.Exprs, func(e plan.Named) bool { return e.Name == f.Name && e.Type == "string" })
 		if printed && f.Type == "json" && slices.ContainsFunc(b.Inputs, func(in *graph.Stream) bool {
-			return l.sampled[graph.Ref{Block: in.Block.Name, Field: f.Name}].hasStrings
+			return l.sampled[graph.Ref{Block: in.Block.Name, Field: f.Name}].hasUnwantedQuotes()
 		}) {
-			l.warnOfQuotes(b.Pos, b.Width(), f.Name)
+			l.reportQuotes(b.Pos, b.Width(), f.Name)
 		}
 	}
 }
 
-// warnOfQuotedText is like warnOfQuotedColumns, but for the string function.
-func (l *Linter) warnOfQuotedText(e Expr) {
+// checkQuotedText is like checkQuotedColumns, but for the string function.
+func (l *Linter) checkQuotedText(e Expr) {
 	e.Node.Walk(func(n *expr.Node) {
-		if n.Op == expr.OpCall && n.Name == "string" && n.Args[0].Op == expr.OpField && n.Args[0].Type == "json" && l.sampled[graph.Ref{Block: e.Stream, Field: n.Args[0].Name}].hasStrings {
-			l.warnOfQuotes(e.Pos, e.Width, n.Args[0].Name)
+		if n.Op == expr.OpCall && n.Name == "string" && n.Args[0].Op == expr.OpField && n.Args[0].Type == "json" && l.sampled[graph.Ref{Block: e.Stream, Field: n.Args[0].Name}].hasUnwantedQuotes() {
+			l.reportQuotes(e.Pos, e.Width, n.Args[0].Name)
 		}
 	})
 }
 
-func (l *Linter) warnOfQuotes(at plan.Pos, width int, column string) {
-	l.Diags.Add(lang.CodeType, at, width, "column %q is JSON, so its strings keep their quotes here", column).Warn().
-		WithHint("derive get(%s, '') to get the text without quotes", column)
+func (l *Linter) reportQuotes(at plan.Pos, width int, column string) {
+	l.Diags.Add(lang.CodeType, at, width, "column %q is JSON, so its strings keep their quotes here", column).
+		WithHint(`derive get(%s, '') to get the text without quotes; to keep the JSON text, declare the source's column as types=["COLUMN=json"]`, column)
 }
 
-// warnOfMemberOfList warns about item.sku when item is a list. Such an access works only if the list has exactly one
+// checkMemberOfList reports item.sku when item is a list. Such an access works only if the list has exactly one
 // element.
-func (l *Linter) warnOfMemberOfList(e Expr) {
+func (l *Linter) checkMemberOfList(e Expr) {
 	e.Node.Walk(func(n *expr.Node) {
 		if n.Path == nil || n.Args[0].Op != expr.OpField {
+			return
+		}
+		if m, ok := n.Member(e.In.Fields); ok && m.Unknown != "" { // CheckExpr has reported it.
 			return
 		}
 		column := n.Args[0].Name
@@ -114,7 +122,7 @@ func (l *Linter) warnOfMemberOfList(e Expr) {
 				}
 			}
 			if levels > 0 {
-				l.Diags.Add(lang.CodeType, e.Pos, e.Width, "%s.%s is null in rows where %[1]s is a list with several elements", memberText(column, n.Path[:i]), key).Warn().
+				l.Diags.Add(lang.CodeType, e.Pos, e.Width, "%s.%s is null in rows where %[1]s is a list with several elements", memberText(column, n.Path[:i]), key).
 					WithHint("%s", elementsHint(n, i, levels))
 				return
 			}

@@ -187,11 +187,6 @@ func checkCall(c *operator.Call, a *lang.Arg, syntax expr.CallSyntax) *CheckedCa
 	if c.Step.SQL && e.Field.Type == "time" { // A computed date stays a date.
 		e.Field.Layout = cmp.Or(e.Field.Layout, call.Written.Layout())
 	}
-	if (name == "min" || name == "max") && call.Written.IsJSONMember() {
-		arg := syntax.Args[0]
-		c.Diags.Add(lang.CodeType, a.Value.At(arg.At), len(arg.Text), "%s is text, like every JSON member, so %s compares it alphabetically", arg.Text, name).Warn().
-			WithHint("use %s(float(%s)) to compare numbers, or %[1]s(string(%s)) to compare text", name, arg.Text)
-	}
 	for _, n := range values {
 		e.Reads, e.CanFail = append(e.Reads, n.Fields()...), e.CanFail || call.Extended && n.FailsOnValues()
 		// A step with a sum, a mean or a derived null always has a rejected port, even when no row can be rejected.

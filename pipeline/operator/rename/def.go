@@ -29,10 +29,6 @@ func check(c *operator.Call) {
 	if len(args) == 0 || c.In == nil {
 		return
 	}
-	if a := c.Head.Arg("name"); a != nil && plan.FieldIndex(c.In, a.Value.Text) >= 0 {
-		c.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "name= sets the step's name, so column %q is not renamed", a.Value.Text).Warn().
-			WithHint("to rename a column to name, use backquotes: `name`=…")
-	}
 	names := map[string]*lang.Arg{} // keyed by the old name
 	for _, a := range args {
 		switch old := a.Value.Text; {
