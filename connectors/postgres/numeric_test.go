@@ -82,7 +82,7 @@ func testWindowsOrderNumericText(t *testing.T, schema *schema) {
 	for _, step := range []string{`@step("aggregate", name=w, key=[], n="max(n)", id="max_by(id, n)")`, `@step("top", name=w, n=1, by=["-n"])`} {
 		s := schema.longNumbers(t)
 		s.exec(t, "INSERT INTO t VALUES (20, 1, '2020-02-01Z')")
-		r := s.start(followTableT, `@step("filter", where="op == 'insert'")`, `@step("select", except=[op])`, step+" @window(tumbling=1h, time=at)",
+		r := s.start(followTableT, `@step("filter", where="op == 'insert'")`, `@step("select", except=[op])`, step+" @window(tumbling=1h, time=at, jump=off)",
 			"UPSERT(c, key=id, name=c)", `UPSERT(c, key=id, name=late, from="w.late")`)
 		s.awaitEqual(r, "SELECT id, n FROM c", "SELECT 3, 1e60")
 		s.exec(t, "INSERT INTO t VALUES (21, 2)")

@@ -217,10 +217,11 @@ func (c *comparisonCheck) call(src string) (result []*trackedText) {
 		return c.expression(src)
 	}
 	distinct, _ := call.TakeOption("distinct")
+	hasOrder := slices.ContainsFunc(call.Options, func(o expr.Option) bool { return o.Key.Text == "by" })
 	for i, arg := range call.Args {
 		texts := c.expression(arg.Text)
 		switch result = append(result, texts...); {
-		case slices.Contains([]string{"min", "max", "median", "percentile_disc"}, call.Name), i == 1 && strings.HasSuffix(call.Name, "_by"):
+		case slices.Contains([]string{"min", "max", "median"}, call.Name), call.Name == "percentile_disc" && !hasOrder, i == 1 && strings.HasSuffix(call.Name, "_by"):
 			c.use(ordering, texts)
 		case call.Name == "count_distinct", call.Name == "mode", distinct.Text == "true":
 			c.use(grouping, texts)
