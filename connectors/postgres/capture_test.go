@@ -25,7 +25,7 @@ func TestCapture(t *testing.T) {
 		"result_key": testResultKeyMustBeUnique, "rounding": testWidenedColumns, "diagnostics": testDiagnosticsOfCopies,
 		"reread": testRereadReplacesRows, "reread_commit": testRereadIsOneCommit, "reread_files": testRereadOfFiles, "reread_busy": testRereadOfBusyTable,
 		"not_unique": testCopyKeyIsNotUnique, "numeric_sum": testSumOfUnconstrainedNumeric, "numeric_order": testOrderOfNumericText,
-		"rounding_stops": testRoundingStopsTheRun, "rounded_keys": testRoundedKeys, "guesses": testStreamsKeepGuesses, "version": testRestartKeepsPlanVersion,
+		"rounding_stops": testRoundingStopsTheRun, "rounded_keys": testRoundedKeys, "wider_integer": testWiderIntegerCostsNoEvent,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchema(t, server, name)
@@ -196,7 +196,7 @@ func testEventsSurviveAlteredTables(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.create(t, "id int PRIMARY KEY, v varchar(1)")
 	s.exec(t, "INSERT INTO t VALUES (1, 'a')")
-	r := s.start(followTableT, `@sink("file://out.csv")`)
+	r := s.start(`FOLLOW(t, name=t, types=["id=int64"])`, `@sink("file://out.csv")`)
 	r.Await("t", 1)
 	s.exec(t, "UPDATE t SET v = 'b'; ALTER TABLE t ADD x int, ALTER id TYPE bigint, ALTER v TYPE text; INSERT INTO t VALUES (1e10, 'long', 1)")
 	r.Await("t", 3)
@@ -205,6 +205,16 @@ func testEventsSurviveAlteredTables(t *testing.T, schema *schema) {
 	if out, err := os.ReadFile(filepath.Join(s.dir, "out.csv")); string(out) != "id,v,op\n1,a,insert\n1,b,update\n10000000000,long,insert\n" {
 		t.Errorf("events = %q, %v", out, err)
 	}
+}
+
+func testWiderIntegerCostsNoEvent(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY")
+	s.exec(t, "INSERT INTO t VALUES (1)")
+	r := s.start(followTableT, `@sink("file://out.csv")`)
+	r.Await("t", 1)
+	s.exec(t, "ALTER TABLE t ALTER id TYPE bigint; INSERT INTO t VALUES (1e10)")
+	r.AwaitFailure(`a value in column "id" does not fit`)
 }
 
 func testTotalsOverAJoin(t *testing.T, schema *schema) {

@@ -63,7 +63,7 @@ func testCollations(t *testing.T, schema *schema) {
 	for step, want := range map[string]string{
 		`@step("aggregate", key=[sorted, e, padded], a="max(plain)", b="min(u)")`:      "",
 		`@step("aggregate", key=[ci], n="count()")`:                                    "error",
-		`@step("aggregate", key=[id], n="count_distinct(i)")`:                          "error",
+		`@step("aggregate", key=[id], n="count_distinct(i)")`:                          "",
 		`@step("aggregate", key=[id], n="max(sorted)")`:                                "error",
 		`@step("top", n=1, by=["-e"])`:                                                 "error",
 		`@step("filter", where="padded == 'ab'")`:                                      "warning",

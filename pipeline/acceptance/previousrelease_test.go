@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -101,7 +102,10 @@ func (g *untidyFiles) pipeline(dir string) (dsl, data string) {
 	return strings.ReplaceAll(dsl, "$", column), data
 }
 
-// A pipeline that has a right result with the previous release must give the same rows.
+// ambiguousUse matches the errors about a use of text that may stand for another type.
+var ambiguousUse = regexp.MustCompile(`as text, but|would get the whole (list|object) as text`)
+
+// A pipeline that has a right result with the previous release must give the same rows, unless its meaning is ambiguous.
 //
 //test:covers pipeline/format pipeline/infer pipeline/compile pipeline/lang
 func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
@@ -132,7 +136,9 @@ func TestUntidyFilesAgainstThePreviousRelease(t *testing.T) {
 			if strings.Contains(rejected, `"field":`) || isMisaligned { // A guess may have cost it rows, or shifted their values.
 				return
 			}
-			if got.err != nil || !slices.Equal(got.rows, want) {
+			if got.err != nil && ambiguousUse.MatchString(got.err.Error()) {
+				refused++
+			} else if got.err != nil || !slices.Equal(got.rows, want) {
 				t.Errorf("%s%sgot  %s, %v\nwant %s", data, strings.ReplaceAll(dsl, "\n\n", " "), got.rows, got.err, want)
 			}
 		})

@@ -3,6 +3,7 @@ package compile
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
@@ -55,7 +56,8 @@ func (s *scenario) guessesOfSource(b *graph.Block) (g plan.Guesses) {
 	g.NoOtherColumns = needsAllColumns && len(b.DescribedColumns) == 0
 	described, byConnector, byUser := setOf(b.DescribedColumns), setOf(b.DeclaredColumns), declaredTypes(b)
 	for _, f := range b.OutSchema.Fields {
-		if !byConnector[f.Name] && !byUser[plan.NormalizeName(f.Name)] {
+		mayGrow := b.Operation != "" && strings.Contains(f.Type, "int") // ALTER TABLE can widen it while the stream runs.
+		if (mayGrow || !byConnector[f.Name]) && !byUser[plan.NormalizeName(f.Name)] {
 			g.Types = append(g.Types, f.Name)
 		}
 		if !f.Nullable && !described[f.Name] && b.Operation == "" { // A captured delete has only its key.

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -85,6 +86,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 		if e.Postgres && n.Kind == syntax.Number {
 			return postgresLiteral(n.Text, at)
 		}
+		e.refuseQuotedParam(n)
 		return literalOf(n)
 	case *syntax.Name:
 		return e.column(n)
@@ -137,7 +139,7 @@ func (e *exprBinder) bindNode(node syntax.Expr) *logical.Expr {
 	case *syntax.List:
 		return makeList(at, e.bindAll(n.Elements), types.Null)
 	case *syntax.Member:
-		return member(at, e.bind(n.X), n.Name.Name)
+		return member(at, e.bind(n.X), n.Name.Spelling)
 	case *syntax.Index:
 		if isRow(n.X) {
 			return e.nthMember(n.X, n.Key)
@@ -186,6 +188,19 @@ func (e *exprBinder) bindOr(n syntax.Expr, missing *logical.Expr) *logical.Expr 
 	return e.bind(n)
 }
 
+// refuseQuotedParam refuses '${name}', which tools that use text templates would substitute.
+func (b *binder) refuseQuotedParam(n *syntax.Literal) {
+	if n.Kind != syntax.String || !strings.Contains(n.Text, "${") {
+		return
+	}
+	for _, p := range b.catalog.Params() {
+		if strings.Contains(n.Text, "${"+p.Name+"}") {
+			hint := fmt.Sprintf("write ${%s} without quotes, or concatenate it: '…' || ${%[1]s}; for these very characters, write '$' || '{%[1]s}'", p.Name)
+			fail(n.Pos(), hint, "parameter %s is not substituted inside a string", p.Name)
+		}
+	}
+}
+
 func literalOf(n *syntax.Literal) *logical.Expr {
 	switch n.Kind {
 	case syntax.Number:
@@ -204,7 +219,7 @@ func (e *exprBinder) column(ref *syntax.Name) *logical.Expr {
 	table, path := e.scope.cutTable(ref)
 	s := e.columnOrAlias(at, table, path[0])
 	for _, m := range path[1:] {
-		s = member(at, s, m.Name)
+		s = member(at, s, m.Spelling)
 	}
 	return s
 }
@@ -336,7 +351,11 @@ func (e *exprBinder) caseExpr(n *syntax.Case) *logical.Expr {
 }
 
 func (e *exprBinder) between(n *syntax.Between) *logical.Expr {
-	x, low, high := e.bind(n.X), e.bind(n.Low), e.bind(n.High)
+	values := e.bindAll([]syntax.Expr{n.X, n.Low, n.High})
+	if !e.Postgres { // PostgreSQL types the two comparisons separately.
+		values = adaptTimes(values)
+	}
+	x, low, high := values[0], values[1], values[2]
 	within := func(low, high *logical.Expr) *logical.Expr {
 		return logical.And(e.comparison(n.Pos(), ">=", x, low), e.comparison(n.Pos(), "<=", x, high))
 	}
