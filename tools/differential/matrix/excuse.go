@@ -108,7 +108,8 @@ func (f failure) isOracleFault() bool {
 
 // roundsToWideDecimal reports whether DuckDB has found a fraction among integers of 38 digits, by rounding it to their type.
 func (f failure) roundsToWideDecimal() bool {
-	return f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains") && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`[' ]-?\d+\.\d`, f.query)
+	dropsDigits := strings.Contains(f.meaning.typ, "DECIMAL(38,0)") && matches(`DECIMAL\(38,[1-9]`, f.got.typ)
+	return (dropsDigits || f.is("(list|array|struct)_(has.*|contains|position|indexof)|contains")) && f.verdict == wrongValue && matches(`DECIMAL\(38,0\)`, f.query) && matches(`[' ]-?\d+\.\d`, f.query)
 }
 
 // acceptsInvalidJSON reports whether DuckDB has read a number or a trailing comma that RFC 8259 does not allow.
