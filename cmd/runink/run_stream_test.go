@@ -23,7 +23,7 @@ Scenario: Visits
 
 @source("file://clicks/", format=jsonl, follow=true) @contract("contracts.Click")
 
-@step("Count", key=[user], ttl=1d) @window(time=at)
+@step("Count", key=[user], ttl=1d) @window(time=at, jump=off)
 
 @sink("-", format=jsonl, name="out")
 

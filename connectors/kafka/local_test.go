@@ -18,7 +18,7 @@ import (
 func testFollow(t *testing.T, o *topic) {
 	connectortest.InstallConnector(t, "kafka")
 	dir := t.TempDir()
-	const rows = 200_000 // more rows than the compiler samples
+	const rows = 200_000 // enough for the sink to send messages before the run fails
 	var in strings.Builder
 	in.WriteString("id,text\n")
 	for i := range rows {
@@ -28,7 +28,7 @@ func testFollow(t *testing.T, o *topic) {
 	if err := os.WriteFile(filepath.Join(dir, "in.csv"), []byte(in.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	dsl := "@source(\"file://in.csv\", name=\"in\", on_error=%s)\n\n@sink(\"kafka://%s/%s\", name=\"out\", on_error=fail)\n"
+	dsl := "@source(\"file://in.csv\", name=\"in\", types=[\"id=int64\"], on_error=%s)\n\n@sink(\"kafka://%s/%s\", name=\"out\", on_error=fail)\n"
 	if _, err := connectortest.Run(t, dir, fmt.Sprintf(dsl, "fail", o.server.Address, o.name)); err == nil || !strings.Contains(err.Error(), `"x"`) {
 		t.Errorf(`run error = %v, want one about the value "x"`, err)
 	}

@@ -61,7 +61,7 @@ func TestCodecRoundTripsEveryField(t *testing.T) {
 		t.Fatalf("decode: error %v and %d bytes left over, want no error and 0 bytes", r.err, len(r.in))
 	}
 	p.Columns, p.Schedule, p.Archs, p.Named = nil, nil, nil, false // parts never include these
-	p.Text, p.Definitions = "", nil
+	p.Text, p.Definitions, p.PartitionInputs = "", nil, PartitionInputs{}
 	for name, s := range p.Schemas {
 		s.About = nil
 		p.Schemas[name] = s

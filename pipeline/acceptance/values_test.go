@@ -55,7 +55,7 @@ func TestCompressedFilePerValue(t *testing.T) {
     @sink("file://SUFFIX/{land}.SUFFIX", name="out")
     Then there is a file for each country
 `, "SUFFIX", suffix))
-		files, err := filepath.Glob(filepath.Join(dir, suffix, "*"))
+		files, err := filepath.Glob(filepath.Join(dir, suffix, "*."+suffix))
 		if err != nil || len(files) != 201 {
 			t.Errorf("got %d %s files, %v; want 201", len(files), suffix, err)
 		}

@@ -238,6 +238,7 @@ func TestPartitions(t *testing.T) {
 				t.Fatal(err)
 			}
 			local, remote := readTree(t, filepath.Join(dir, "ours")), readTree(t, filepath.Join(dir, "theirs"))
+			maps.DeleteFunc(local, func(name, _ string) bool { return strings.HasPrefix(name, ".runink-files-") })
 			if got := slices.Sorted(maps.Keys(local)); !slices.Equal(got, want) || !maps.Equal(local, remote) {
 				t.Errorf("local sink wrote %q\nconnector wrote %q", local, remote)
 			}

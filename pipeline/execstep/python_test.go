@@ -124,6 +124,7 @@ func TestAStepFailsOnlyIfNoRowSucceeds(t *testing.T) {
 		f.writeStep(body)
 		dsl := pipelineOf(pythonStep(", batch_size=50, processes=1"))
 		f.expect(dsl, want)
+		f.must(os.RemoveAll(filepath.Join(f.dir, "out.csv"))) // a run that rejects every row does not replace an output
 		f.options.RunSlice = (&taskstest.Cluster{Workers: 2, Tasks: 8}).RunSlice
 		f.expect(dsl, want)
 	}

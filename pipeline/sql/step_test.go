@@ -138,8 +138,8 @@ func TestTopGroupsHaveNaNFirstInSlicesAndTasks(t *testing.T) {
 	}
 }
 
-func TestRecordOfSeparatorsIsARowOfNulls(t *testing.T) {
-	for text, want := range map[string]string{"1,2\n,\n": "3", ",\n1,x\n,": "4", ",\n": "2", "1,2\n\n": "2"} {
+func TestRecordOfSeparatorsIsARowOfNullsUnlessItIsLast(t *testing.T) {
+	for text, want := range map[string]string{"1,2\n,\n": "2", ",\n1,x\n,": "3", ",\n": "1", "1,2\n\n": "2"} {
 		r := compileWithData(t, queryStep("", "SELECT count(*) AS n FROM read('in/*.csv')")+rowsSink+deadLetters, "in/1.csv", "a,b\n"+text, "in/2.csv", "a,b\n3,4\n")
 		runPipeline(t, r)
 		if got := outputOf(t, r, "rows.csv"); got != "n\n"+want+"\n" {

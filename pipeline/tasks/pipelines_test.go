@@ -136,6 +136,10 @@ func run(t *testing.T, p *plan.Plan, dir string, program engine.Program, c *task
 		if err != nil || d.IsDir() {
 			return err
 		}
+		// The list of a sink's files has their times, and the tasks of a failed run do not hand over their dead letters.
+		if strings.HasPrefix(d.Name(), ".runink-files-") || d.Name() == "rejected.failed.jsonl" {
+			return nil
+		}
 		data, err := os.ReadFile(path)
 		if r.files[d.Name()] = string(data); d.Name() == "rejected.jsonl" {
 			r.files[d.Name()] = strings.Join(slices.Sorted(strings.Lines(string(data))), "")

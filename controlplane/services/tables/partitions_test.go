@@ -228,10 +228,10 @@ func TestHoursMakeADayInItsZone(t *testing.T) {
 	w.expectVersions("hourly=24 daily=1")
 
 	rolling := daily.Plan()
-	rolling.Find("from-hourly").Range = nil
+	rolling.Find("from-hourly").Range, rolling.PartitionInputs.Reach = nil, map[string]map[string]plan.Reach{"hourly": {}}
 	req := w.Request(rolling)
 	added, err := w.schedules().Put(w.Context(), &v1.PutScheduleRequest{Herd: herd, BundleDigest: req.BundleDigest, Inputs: req.Inputs})
-	if want := "reads all partitions of table hourly"; !strings.Contains(fmt.Sprint(added.GetWarnings()), want) {
+	if want := "may read all later partitions of table hourly"; !strings.Contains(fmt.Sprint(added.GetWarnings()), want) {
 		t.Errorf("the schedule is %v, %v; want the warning %s", added, err, want)
 	}
 }

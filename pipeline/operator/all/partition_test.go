@@ -2,6 +2,7 @@ package all_test
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -95,6 +96,7 @@ func TestFileForEachValue(t *testing.T) {
 	if bad := got["rejected.jsonl"]; strings.Count(bad, "\n") != 2 || !strings.Contains(bad, "an empty or null value cannot be used in a file name") {
 		t.Errorf("dead letters = %s, want 2 for an empty value in a file name", bad)
 	}
+	maps.DeleteFunc(got, func(name, _ string) bool { return strings.Contains(name, ".runink-files-") })
 	if len(got) != 2+5+4 {
 		t.Errorf("got %d files, want 11", len(got))
 	}
