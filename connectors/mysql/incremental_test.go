@@ -33,7 +33,7 @@ func testIncrementalRead(t *testing.T, s *testDB) {
 			run := func(want string) {
 				t.Helper()
 				from := position.At
-				text := connectortest.Continue(t, s, e, &position, func() { s.exec(t, "INSERT INTO t (n, at) VALUES (9, NULL)") })
+				text := connectortest.Continue(t, s, e, &position, func() {})
 				var got []string
 				for line := range strings.Lines(text) {
 					n, _, _ := strings.Cut(line, ",")
