@@ -71,10 +71,11 @@ type Layout struct {
 // LayoutOf returns the layout of a plan. expand substitutes the run's parameters in a string.
 func LayoutOf(p *plan.Plan, expand func(string) (string, error)) (l Layout, err error) {
 	l = Layout{States: map[string]plan.State{}, Outputs: map[string]OutputConfig{}}
+	origins := plan.NewOriginTracer(p)
 	for i := 0; i < len(p.Blocks) && err == nil; i++ {
 		b := &p.Blocks[i]
 		if s := p.StateOf(b); s != nil && b.IsStreaming() {
-			if l.States[b.Name], err = expandState(*s, p.OriginsOf(b), expand); err != nil {
+			if l.States[b.Name], err = expandState(*s, origins.OriginsOf(b), expand); err != nil {
 				return l, err
 			}
 		}

@@ -15,7 +15,7 @@ type State struct {
 	Fields []string `json:"fields,omitempty"`
 	// Rows is true if a source may store rows as well as positions.
 	Rows bool `json:"rows,omitempty"`
-	// Origins holds a digest of each entry of Plan.OriginsOf, with the run's parameters. It requires state version 6.
+	// Origins holds a digest of each entry of OriginTracer.OriginsOf, with the run's parameters. It requires state version 6.
 	Origins map[string]string `json:"origins,omitempty"`
 }
 

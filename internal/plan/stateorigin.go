@@ -11,17 +11,13 @@ import (
 // on the way do not change it. The parameters of the step's own expressions have entries too, named $param.
 //
 // The digests are stored and compared with those of later runs, so their definition must not change.
-func (p *Plan) OriginsOf(b *Block) map[string]string {
+func (t OriginTracer) OriginsOf(b *Block) map[string]string {
 	if b.Step == nil {
 		return nil
 	}
-	t := originTracer{p: p, lineage: map[ColumnRef][]ColumnRef{}, traced: map[ColumnRef]origin{}}
-	for _, c := range p.Columns {
-		t.lineage[ColumnRef{c.Block, c.Field}] = c.From
-	}
 	origins := map[string]string{}
 	for input, schema := range b.In {
-		for _, f := range p.Schemas[schema].Fields {
+		for _, f := range t.p.Schemas[schema].Fields {
 			if !b.Step.stateDependsOn(f.Name) {
 				continue
 			}
@@ -33,7 +29,7 @@ func (p *Plan) OriginsOf(b *Block) map[string]string {
 		}
 	}
 	for _, e := range b.Step.Exprs {
-		for _, name := range p.paramsIn(e.Expr) {
+		for _, name := range t.p.paramsIn(e.Expr) {
 			origins["$"+name] = "${" + name + "}"
 		}
 	}
@@ -94,13 +90,23 @@ func (o origin) String() string {
 	return text
 }
 
-type originTracer struct {
+// OriginTracer traces each column of a plan at most once, however many steps depend on it.
+type OriginTracer struct {
 	p       *Plan
 	lineage map[ColumnRef][]ColumnRef
 	traced  map[ColumnRef]origin
 }
 
-func (t originTracer) ofInput(b *Block, input int, column string) origin {
+// NewOriginTracer indexes the lineage of a plan.
+func NewOriginTracer(p *Plan) OriginTracer {
+	t := OriginTracer{p: p, lineage: map[ColumnRef][]ColumnRef{}, traced: map[ColumnRef]origin{}}
+	for _, c := range p.Columns {
+		t.lineage[ColumnRef{c.Block, c.Field}] = c.From
+	}
+	return t
+}
+
+func (t OriginTracer) ofInput(b *Block, input int, column string) origin {
 	var producers []ColumnRef
 	for _, e := range t.p.Edges {
 		if e.To == b.Name && e.Input == input {
@@ -111,7 +117,7 @@ func (t originTracer) ofInput(b *Block, input int, column string) origin {
 }
 
 // ofAny returns the origin of a column that has the values of other columns.
-func (t originTracer) ofAny(columns []ColumnRef) origin {
+func (t OriginTracer) ofAny(columns []ColumnRef) origin {
 	digests := map[string]bool{}
 	var all origin
 	for _, c := range columns {
@@ -125,7 +131,7 @@ func (t originTracer) ofAny(columns []ColumnRef) origin {
 	return all
 }
 
-func (t originTracer) of(c ColumnRef) origin {
+func (t OriginTracer) of(c ColumnRef) origin {
 	if o, ok := t.traced[c]; ok {
 		return o
 	}
@@ -143,7 +149,7 @@ func (t originTracer) of(c ColumnRef) origin {
 }
 
 // expressionOf returns "" for a column that its block copies, or that a program or a model computes.
-func (t originTracer) expressionOf(c ColumnRef) string {
+func (t OriginTracer) expressionOf(c ColumnRef) string {
 	b := t.p.Find(c.Block)
 	if b == nil || b.Step == nil || b.Step.Kind == StepRename || b.Step.Kind == StepJoin {
 		return ""
@@ -160,7 +166,7 @@ func (t originTracer) expressionOf(c ColumnRef) string {
 	return ""
 }
 
-func (t originTracer) ofExpression(expression string, from []ColumnRef) origin {
+func (t OriginTracer) ofExpression(expression string, from []ColumnRef) origin {
 	parts, params := bareTokens(expression), sortedUnion(t.p.paramsIn(expression), nil)
 	for i, token := range parts {
 		at := slices.IndexFunc(from, func(c ColumnRef) bool { return c.Field == token })

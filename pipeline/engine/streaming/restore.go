@@ -16,17 +16,17 @@ import (
 
 // restore reads the state of the slice's blocks from the last checkpoint.
 func (s *Runner) restore(ctx context.Context) error {
-	layout, err := checkpoint.LayoutOf(s.slice.Plan, s.expand)
-	if err != nil {
-		return err
-	}
 	if err := s.openRowStores(); err != nil {
 		return err
 	}
 	s.shapes = map[string]string{}
 	for _, b := range s.blocks {
-		if x, ok := layout.States[b.Name]; ok {
-			s.shapes[b.Name] = x.Shape
+		if kept := s.slice.Plan.StateOf(b.Block.Block); kept != nil && b.IsStreaming() {
+			shape, err := s.expand(kept.Shape)
+			if err != nil {
+				return err
+			}
+			s.shapes[b.Name] = shape
 		}
 	}
 	current, states := s.sliceState(), s.Start.Slices
@@ -47,6 +47,7 @@ func (s *Runner) restore(ctx context.Context) error {
 	if err := s.connectFeeds(); err != nil {
 		return err
 	}
+	var err error
 	for _, f := range s.sources {
 		f.reader.snapshot()
 		if f.rows != nil {
