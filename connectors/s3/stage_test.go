@@ -231,11 +231,12 @@ func (s *stagedTrials) uploads(t *testing.T) int {
 	return len(out.Uploads)
 }
 
-// filesIn returns the files below a directory, which need not exist, in the order of their names.
+// filesIn returns the files below a directory, which need not exist, in the order of their names. It omits the list that
+// a local sink keeps of its files.
 func filesIn(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() {
+		if err == nil && !d.IsDir() && !strings.HasPrefix(d.Name(), ".runink-files-") {
 			names = append(names, name)
 		}
 		return err
