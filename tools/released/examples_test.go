@@ -53,7 +53,7 @@ func TestExamplesOfThePreviousRelease(t *testing.T) {
 	for _, file := range pipelines {
 		run(".", runink, "check", file)
 		planOf := func() string { return run(".", runink, "plan", "--offline", "--output", "json", file) }
-		if with, without := withLanguage(t, file, languageAnnotation, planOf), withLanguage(t, file, "", planOf); with != without {
+		if with, without := withLanguage(t, file, languageAnnotation+"\n", planOf), withLanguage(t, file, "", planOf); with != without {
 			t.Errorf("%s has this plan with %s:\n%s\nand this one without:\n%s", file, languageAnnotation, with, without)
 		}
 	}
@@ -76,9 +76,9 @@ func withLanguage(t *testing.T, file, annotation string, planOf func() string) s
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := strings.ReplaceAll(string(original), languageAnnotation, "")
-	at := regexp.MustCompile(`(?m)^\s*(Feature|Scenario):`).FindStringIndex(text)[0]
-	if err := os.WriteFile(file, []byte(text[:at]+annotation+"\n"+text[at:]), 0o600); err != nil {
+	text := regexp.MustCompile(regexp.QuoteMeta(languageAnnotation)+`\s*`).ReplaceAllString(string(original), "")
+	at := regexp.MustCompile(`(?m)^ *(Feature|Scenario):`).FindStringIndex(text)[0]
+	if err := os.WriteFile(file, []byte(text[:at]+annotation+text[at:]), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return regexp.MustCompile(`(?m)^\s*"(code_digest|declarations_digest|text|line)":.*\n`).ReplaceAllString(planOf(), "")
