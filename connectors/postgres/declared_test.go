@@ -74,9 +74,9 @@ func testCorrectedValue(t *testing.T, schema *schema) {
 	} {
 		published := s.rows(t, result)
 		s.exec(t, c.damage)
-		t.Log(r.AwaitFailure("reject row"))
+		t.Log(r.AwaitFailure("the row has "))
 		s.exec(t, c.correction+" WHERE id = 1")
-		t.Log(start().AwaitFailure("reject row"))
+		t.Log(start().AwaitFailure("the row has "))
 		if got := s.rows(t, result); got != published {
 			t.Errorf("%s: published %s without the rejected rows", c.damage, got)
 		}

@@ -31,7 +31,7 @@ func testFailingRun(t *testing.T, s *schema) {
 	dir := t.TempDir()
 	var in strings.Builder
 	in.WriteString("id,text\n")
-	for i := range 200_000 { // more rows than the compiler samples
+	for i := range 200_000 { // enough for the sink to send rows before the run fails
 		fmt.Fprintf(&in, "%d,%060d\n", i, i)
 	}
 	in.WriteString("x,\n")
@@ -39,7 +39,7 @@ func testFailingRun(t *testing.T, s *schema) {
 		t.Fatal(err)
 	}
 	s.exec(t, "CREATE TABLE failing_run.t (id int, text text)")
-	dsl := "@source(\"file://in.csv\", name=\"in\", on_error=%s)\n\n@sink(\"postgres://%s/postgres\", table=failing_run.t, name=\"out\", on_error=fail)\n"
+	dsl := "@source(\"file://in.csv\", name=\"in\", types=[\"id=int64\"], on_error=%s)\n\n@sink(\"postgres://%s/postgres\", table=failing_run.t, name=\"out\", on_error=fail)\n"
 	if _, err := connectortest.Run(t, dir, fmt.Sprintf(dsl, "fail", s.server.Address)); err == nil || !strings.Contains(err.Error(), `"x"`) {
 		t.Errorf(`run error = %v, want one about the value "x"`, err)
 	}
