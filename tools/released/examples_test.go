@@ -52,6 +52,9 @@ func TestExamplesOfThePreviousRelease(t *testing.T) {
 	}
 	for _, file := range pipelines {
 		run(".", runink, "check", file)
+		if filepath.Base(file) == "states.dsl" { // It writes to standard output, so it has no plan for a cluster.
+			continue
+		}
 		planOf := func() string { return run(".", runink, "plan", "--offline", "--output", "json", file) }
 		if with, without := withLanguage(t, file, languageAnnotation+"\n", planOf), withLanguage(t, file, "", planOf); with != without {
 			t.Errorf("%s has this plan with %s:\n%s\nand this one without:\n%s", file, languageAnnotation, with, without)
