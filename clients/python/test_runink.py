@@ -152,13 +152,16 @@ class ClientTest(unittest.TestCase):
     def test_files_of_other_runs(self) -> None:
         with tempfile.TemporaryDirectory() as folder:
             Path(folder, "large.dsl").write_text(PIPELINE)
+            Path(folder, "parts").mkdir()
+            Path(folder, "parts", "9.csv").write_text("n\n9\n")
             runs = []
-            for rows in "1\n2", "2\n3", "4":
-                Path(folder, "in.csv").write_text(f"n\n{rows}\n")
+            for rows in [1, 2], [2, 3], [4]:
+                Path(folder, "in.csv").write_text("n\n" + "".join(f"{n}\n" for n in rows))
                 runs.append(runink.run(Path(folder, "large.dsl"), params={"least": 0}))
-            self.assertEqual([run.table("parts")["n"].to_pylist() for run in runs[1:]], [[2, 3], [4]])
-            with self.assertRaisesRegex(runink.Error, "has changed since the run"):
-                runs[0].table("parts")
+                self.assertEqual(runs[-1].table("parts")["n"].to_pylist(), rows)
+            for replaced in runs[:-1]:
+                with self.assertRaisesRegex(runink.Error, "has changed since the run"):
+                    replaced.table("parts")
 
     def test_explain(self) -> None:
         self.assertEqual(runink.sql("EXPLAIN SELECT 1").column_names, ["plan"])
