@@ -11,14 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
-
-	"github.com/mattn/go-isatty"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // backfillFlags holds the flags of `runink backfill`.

@@ -67,7 +67,7 @@ func TestRejectedRangeIsDropped(t *testing.T) {
 			var rejected atomic.Int64
 			withHarness(t, func(w http.ResponseWriter, r *llmtest.Request) {
 				if bodyContains(r, `"maximum":1`) { // The prompt has it with escaped quotes.
-					time.Sleep(time.Duration(rejected.Add(1)) * time.Second) // Some rejections arrive after the first answer.
+					time.Sleep(time.Duration(rejected.Add(1)) * time.Second) // On the fake clock, some rejections arrive after the first answer.
 					fail(w, 400, message)
 					return
 				}
