@@ -16,7 +16,7 @@ import (
 func (t pipelineSlice) spec(assignment *apiv1.SliceAssignment) *slicechan.Spec {
 	return &slicechan.Spec{
 		Run: assignment.Key.Run, Slice: assignment.Key.Slice, Epoch: assignment.Key.Epoch, Region: int(assignment.Region),
-		Herd: assignment.Herd, Node: t.node.Name(), Params: assignment.Params,
+		Herd: assignment.Herd, Node: t.node.Name(), Params: assignment.Params, Rereads: assignment.Rereads,
 		MilliCPU: engineCPU(assignment), Memory: engineMemory(assignment), TimeScale: t.runner.TimeScale,
 		SealKey: assignment.SealKey, Publish: assignment.Publish, Abort: assignment.Abort, List: assignment.List, Mask: assignment.Mask, Stream: assignment.Stream, Copies: assignment.Copies,
 		Scaling: scalingOf(assignment), Members: membersOf(assignment),

@@ -26,7 +26,7 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 	for i := range in {
 		in[i].keepsDigits = e.Usage.KeepsTypes
 	}
-	rows := &pendingRows{options: &c.options, in: in, replaces: p.Replaces}
+	rows := &pendingRows{options: &c.options, in: in, ownership: e.Ownership, replaces: p.Replaces || e.Replaces}
 	err = c.commitOnce(ctx, p, in, rows.update)
 	rows.releaseKeys(ctx)
 	if err != nil {
@@ -40,7 +40,7 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 		return nil
 	}
 	if isFirst := p.Series != "" && !p.Follows && !p.AtLeastOnce; isFirst && c.operation != "" && rows.keepsRows {
-		slog.Warn("the table has rows from before this stream, which stay even if the source has deleted them", "sink", e.Block, "hint", "if the table has no other writer, replace them with --reread")
+		slog.Warn("the table has rows from before this stream, which stay even if the source has deleted them", "sink", e.Block, "hint", "--reread deletes those that this pipeline wrote")
 	}
 	c.maintain(ctx, c.compact)
 	return nil
@@ -85,11 +85,12 @@ func (c *client) maintain(ctx context.Context, compact func(context.Context) err
 // pendingRows holds the work for a publication that can stay valid after a conflict.
 type pendingRows struct {
 	*options
-	in       input
-	replaces bool   // see connector.Publication
-	base     *table // the version whose columns the rows have; nil before the first attempt
-	upsert   *upsert
-	partial  *partialUpsert
+	in        input
+	ownership *connector.Ownership
+	replaces  bool   // see connector.Publication
+	base      *table // the version whose columns the rows have; nil before the first attempt
+	upsert    *upsert
+	partial   *partialUpsert
 
 	files     []iceberg.DataFile
 	adopted   []iceberg.DataFile // staged data files, and their delete files
@@ -179,6 +180,11 @@ func (s *pendingRows) update(ctx context.Context, t *table) (*update, error) {
 	}
 	d := newDraft(t, slices.Concat(s.adopted, s.files))
 	d.removesAll = s.upsert != nil && (s.upsert.truncates || s.replaces)
+	if d.removesAll && s.ownership != nil {
+		if err := s.checkRemoval(ctx, t); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.removeOverwritten(ctx, d); err != nil {
 		return nil, err
 	}
@@ -189,8 +195,12 @@ func (s *pendingRows) update(ctx context.Context, t *table) (*update, error) {
 		}
 	}
 	u, err := d.finish(ctx)
-	if err == nil {
-		u.obsolete = s.obsolete
+	if err != nil {
+		return nil, err
 	}
-	return u, err
+	u.obsolete = s.obsolete
+	if s.ownership != nil && (d.removesAll || t.hasOnlyRowsOf(s.ownership.Writer)) {
+		u.snapshot.Summary[summarySoleWriter] = s.ownership.Writer
+	}
+	return u, nil
 }

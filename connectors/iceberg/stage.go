@@ -216,7 +216,7 @@ func (s *tables) Commit(ctx context.Context, e connector.Endpoint, id string, re
 		return err
 	}
 	p := connector.Publication{ID: id}
-	committed, err := c.commitStaged(ctx, p, receipts)
+	committed, err := c.commitStaged(ctx, e, p, receipts)
 	if err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (s *tables) Commit(ctx context.Context, e connector.Endpoint, id string, re
 }
 
 // commitStaged returns false if there was nothing to do.
-func (c *client) commitStaged(ctx context.Context, p connector.Publication, receipts []connector.Receipt) (bool, error) {
+func (c *client) commitStaged(ctx context.Context, e connector.Endpoint, p connector.Publication, receipts []connector.Receipt) (bool, error) {
 	switch t, err := c.load(ctx); {
 	case errors.Is(err, errNoTable) && len(receipts) == 0: // The columns are unknown.
 		return false, nil
@@ -262,7 +262,7 @@ func (c *client) commitStaged(ctx context.Context, p connector.Publication, rece
 		return false, err
 	}
 	if c.mode == modeUpsert {
-		return c.commitUpsert(ctx, p, chunks)
+		return c.commitUpsert(ctx, e, p, chunks)
 	}
 	var in input
 	for _, chunk := range chunks {

@@ -112,12 +112,12 @@ type stagedFile struct {
 }
 
 // commitUpsert returns false if there was nothing to do.
-func (c *client) commitUpsert(ctx context.Context, p connector.Publication, chunks []*stagedChunk) (bool, error) {
+func (c *client) commitUpsert(ctx context.Context, e connector.Endpoint, p connector.Publication, chunks []*stagedChunk) (bool, error) {
 	in, err := c.openChunks(ctx, chunks)
 	if err != nil || len(in) == 0 {
 		return false, err
 	}
-	rows := &pendingRows{options: &c.options, in: in}
+	rows := &pendingRows{options: &c.options, in: in, ownership: e.Ownership, replaces: e.Replaces}
 	defer rows.releaseKeys(ctx)
 	return true, c.commitOnce(ctx, p, in, rows.update)
 }

@@ -143,14 +143,19 @@ func (m matches) addFound(deleted *connector.Positions, f *liveFile) error {
 	return nil
 }
 
+// withDeleted returns the rows of a file that have one of the keys, or are already deleted.
+func (m matches) withDeleted(ctx context.Context, reader *deleteReader, f *liveFile) (connector.Positions, error) {
+	deleted, err := reader.deletedRows(ctx, f)
+	if err == nil && m[f.FilePath()] != nil {
+		err = m.addFound(&deleted, f)
+	}
+	return deleted, err
+}
+
 // copyOtherRows replaces the files by new ones without the old rows, so that the table needs no delete files.
 func (m matches) copyOtherRows(ctx context.Context, d *draft, files []*liveFile, reader *deleteReader) error {
 	copies, err := d.table.merge(ctx, files, func(ctx context.Context, f *liveFile) (connector.Positions, error) {
-		deleted, err := reader.deletedRows(ctx, f)
-		if err == nil {
-			err = m.addFound(&deleted, f)
-		}
-		return deleted, err
+		return m.withDeleted(ctx, reader, f)
 	})
 	for _, f := range files {
 		d.remove(f)

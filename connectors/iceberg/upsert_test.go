@@ -190,7 +190,7 @@ func TestRereadReplacesRows(t *testing.T) {
 	connectortest.InstallConnector(t, "iceberg")
 	from, to := newTable(t, "mode=replace"), newTable(t)
 	to.write(items + " note:string; 1 a stale; 2 b kept")
-	dsl := fmt.Sprintf("@checkpoint(every=20ms)\nScenario: copy\n\n@source(%q, follow=true, on_error=fail)\n\n@sink(%q, mode=upsert, key=id, name=out, on_error=fail)", from.sink.URI, to.sink.URI)
+	dsl := fmt.Sprintf("@checkpoint(every=20ms)\nScenario: copy\n\n@source(%q, follow=true, on_error=fail)\n\n@sink(%q, mode=upsert, key=id, name=out, reread=replace, on_error=fail)", from.sink.URI, to.sink.URI)
 	for i, c := range [][2]string{{"; 2 c; 3 d", "2 c kept; 3 d -"}, {"", ""}} {
 		from.write(items + c[0])
 		run := connectortest.Start(t, t.TempDir(), dsl, local.StreamOptions{Reread: true})
@@ -198,6 +198,38 @@ func TestRereadReplacesRows(t *testing.T) {
 		to.want(c[1])
 		run.Stop()
 	}
+}
+
+func TestTruncateSparesTheRowsOfOtherWriters(t *testing.T) {
+	own := newTable(t, "mode=upsert", "key=id", "operation=op")
+	ownership := &connector.Ownership{Writer: "a"}
+	own.sink.Ownership = ownership
+	type row struct {
+		ID int64  `parquet:"id"`
+		Op string `parquet:"op"`
+	}
+	own.check(publishRows(own, row{1, "insert"}, row{2, "insert"}))
+	own.check(publishRows(own, row{0, "truncate"}, row{2, "insert"}))
+	own.want("2")
+	own.sink.Ownership = nil
+	own.check(publishRows(own, row{99, "insert"}))
+	own.sink.Ownership = ownership
+	own.check(publishRows(own, row{3, "insert"}, row{2, "delete"}))
+	own.refused(publishRows(own, row{0, "truncate"}, row{3, "insert"}), "1 earlier rows again, and they may be those of another writer")
+	own.want("3; 99")
+}
+
+func TestStagedRereadDeletesItsOwnRows(t *testing.T) {
+	f := newTable(t, "mode=upsert", "key=id")
+	f.sink.Ownership = &connector.Ownership{Writer: "a"}
+	f.check(f.commitStaged("first", f.stage("first", items+"; 1 a; 2 b")))
+	f.sink.Replaces, f.sink.Ownership.Doubt = true, "their files may be gone"
+	receipt := f.stage("second", items+"; 1 c")
+	f.refused(f.commitStaged("second", receipt), "their files may be gone")
+	f.want("1 a; 2 b")
+	f.sink.Ownership.Doubt = ""
+	f.check(f.commitStaged("second", receipt))
+	f.want("1 c")
 }
 
 func TestStartWithoutStateWarns(t *testing.T) {

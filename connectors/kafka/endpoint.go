@@ -65,8 +65,10 @@ type parsedEndpoint struct {
 	keyColumn       string             // the sink column that holds the message key; may be empty
 	table           *tableOptions      // nil unless a source has changes=
 	upsert          *upsert            // nil unless a sink has mode=upsert
-	registryURLs    []string           // schema registry URLs; if empty, messages are plain JSON
-	writesJSON      bool               // a sink with a registry writes JSON instead of Avro
+	ownership       *connector.Ownership
+	replaces        bool     // see connector.Endpoint
+	registryURLs    []string // schema registry URLs; if empty, messages are plain JSON
+	writesJSON      bool     // a sink with a registry writes JSON instead of Avro
 	writesProtobuf  bool
 	rejectsUnknown  bool // if a message's schema is unknown or unreadable, the source rejects the message instead of failing
 	maxMessageBytes int  // size limit for a sink's messages
@@ -78,7 +80,7 @@ type parsedEndpoint struct {
 func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	hosts, topic, _ := strings.Cut(strings.TrimPrefix(e.URI, "kafka://"), "/")
 	hosts = cmp.Or(hosts, e.Options[optionServers], os.Getenv(serversEnv))
-	p := parsedEndpoint{topic: topic, sasl: e.Options[optionSASL]}
+	p := parsedEndpoint{topic: topic, sasl: e.Options[optionSASL], ownership: e.Ownership, replaces: e.Replaces}
 	if err := checkURI(hosts, topic); err != nil {
 		err.Field = "uri"
 		return parsedEndpoint{}, err

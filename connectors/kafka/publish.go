@@ -102,7 +102,7 @@ func (s *session) abort(ctx context.Context) error {
 
 // send produces a tombstone for each stale key, and then the rows. It waits until the brokers have acknowledged all
 // messages, and returns their number.
-func (s *session) send(ctx context.Context, p *parsedEndpoint, schema *encoder, pub connector.Publication, staleKeys map[string]bool) (sent int, err error) {
+func (s *session) send(ctx context.Context, p *parsedEndpoint, schema *encoder, pub connector.Publication, staleKeys map[string]string) (sent int, err error) {
 	sendCtx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	acknowledged := func(_ *kgo.Record, err error) {
@@ -115,11 +115,12 @@ func (s *session) send(ctx context.Context, p *parsedEndpoint, schema *encoder, 
 		sent++
 	}
 	var records []kgo.Record // allocated in bulk
+	headers := p.writerHeaders()
 	if err := forEachMessage(ctx, p, schema, pub, func(key, value []byte, timestamp time.Time) error {
 		if len(records) == 0 {
 			records = make([]kgo.Record, min(sent+1, recordsPerAlloc))
 		}
-		records[0].Key, records[0].Value, records[0].Timestamp = key, value, timestamp
+		records[0].Key, records[0].Value, records[0].Timestamp, records[0].Headers = key, value, timestamp, headers
 		s.Produce(ctx, &records[0], acknowledged)
 		records = records[1:]
 		sent++

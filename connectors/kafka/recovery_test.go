@@ -60,7 +60,11 @@ func TestRereadReplacesKeys(t *testing.T) {
 	out.produce(t, `{"id":3}|{"id":3}`)
 	reread("", "", 1, 2, 3) // The events of the third key may have expired.
 	in.produce(t, "1|")
-	reread(", changes=upsert", ", operation=op", 2)
-	in.produce(t, "2|")
-	reread(", changes=upsert", ", operation=op")
+	connectortest.Start(t, t.TempDir(), fmt.Sprintf(copyTopic, server.Address, ", changes=upsert", ", operation=op"), local.StreamOptions{Reread: true}).AwaitFailure("another writer")
+	reread(", changes=upsert", ", operation=op, reread=replace", 2)
+	in.produce(t, `5|{"id":5}`)
+	reread(", changes=upsert", ", operation=op", 2, 5)
+	out.produce(t, `{"id":4}|{"id":4}`)
+	in.produce(t, "2|", "5|")
+	reread(", changes=upsert", ", operation=op", 4)
 }

@@ -38,7 +38,7 @@ func forEachMessage(ctx context.Context, p *parsedEndpoint, schema *encoder, pub
 			default:
 				value, err = schema.encode(value)
 			}
-			if size := len(key) + len(value); err == nil && size > p.maxMessageBytes {
+			if size := len(key) + len(value) + p.headerSize(); err == nil && size > p.maxMessageBytes {
 				err = errTooLarge(size, p.maxMessageBytes)
 				rejection.Reason = "too large for the topic"
 			} else if err == nil && key == nil && p.compacted {

@@ -59,6 +59,8 @@ type parsedEndpoint struct {
 	key       []string
 	operation string
 	timeRange *connector.TimeRange
+	ownership *connector.Ownership
+	replaces  bool // see connector.Endpoint
 
 	connections  int
 	keepRows     bool
@@ -83,6 +85,7 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	o := e.Options
 	p := parsedEndpoint{Location: location, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), "prefer"), mode: o[optionMode], operation: o[optionOperation], timeRange: e.Range}
 	p.declared, p.copied, p.textChecks = e.Usage.Declared, e.Usage.Copied, e.Usage.TextChecks
+	p.ownership, p.replaces = e.Ownership, e.Replaces
 	if o[optionKey] != "" {
 		p.key = strings.Split(o[optionKey], ",")
 	}

@@ -44,12 +44,13 @@ func testRereadIsOneCommit(t *testing.T, schema *schema) {
 	s.exec(t, `INSERT INTO t SELECT generate_series(1, 4000), repeat('x', 10000);
 		CREATE TABLE c (id int PRIMARY KEY, v text, note text); INSERT INTO c VALUES (0, '', 'stale'), (4000, '', 'kept')`)
 	s.options.Reread = true
-	r := s.start(followTableT, copyToTableC)
+	const sink = "COPY(c, key=id, name=c, reread=replace)"
+	r := s.start(followTableT, sink)
 	r.Await("t", 1)
 	r.Stop()
 	s.want(t, "SELECT count(*) FROM c HAVING count(*) NOT IN (2, 4000)", "")
 	s.options.Reread = false
-	r = s.start(followTableT, copyToTableC)
+	r = s.start(followTableT, sink)
 	s.awaitEqual(r, "SELECT count(*) FROM t", "SELECT count(*) FROM c")
 	r.Stop()
 	s.want(t, "SELECT string_agg(note, '') || count(DISTINCT xmin::text) FROM c", "kept1\n")
@@ -61,7 +62,7 @@ func testRereadOfBusyTable(t *testing.T, schema *schema) {
 	s.create(t, "id serial PRIMARY KEY")
 	s.exec(t, "CREATE TABLE c (id int PRIMARY KEY); INSERT INTO c VALUES (0)")
 	s.options.Reread = true
-	r := s.start(followTableT, copyToTableC)
+	r := s.start(followTableT, "COPY(c, key=id, name=c, reread=replace)")
 	r.Until("the rows are replaced", func() bool {
 		s.exec(t, "INSERT INTO t DEFAULT VALUES")
 		return s.rows(t, "SELECT min(id) FROM c") == "1\n"
@@ -72,23 +73,73 @@ func testRereadOfBusyTable(t *testing.T, schema *schema) {
 func testRereadOfFiles(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.exec(t, "CREATE TABLE c (id int PRIMARY KEY); INSERT INTO c VALUES (1)")
-	if err := os.WriteFile(filepath.Join(s.dir, "in.csv"), []byte("id\n2\n"), 0o600); err != nil {
-		t.Fatal(err)
+	write := func(text string) {
+		if err := os.WriteFile(filepath.Join(s.dir, "in.csv"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
+	const source, sink = `@source("file://*.csv", follow=true, name=t)`, "UPSERT(c, key=id, name=c)"
+	write("id\n2\n")
 	s.options.Reread = true
-	blocks := []string{`@source("file://*.csv", follow=true, name=t)`, "UPSERT(c, key=id, name=c)", "UPSERT(c, key=id, name=d)"}
-	r := s.start(blocks...)
+	r := s.start(source, sink)
+	s.awaitEqual(r, "VALUES (1), (2)", "TABLE c")
+	r.Stop()
+	write("id\n3\n")
+	s.start(source, sink).AwaitFailure("may come from files or messages that source t no longer has")
+	s.want(t, "TABLE c ORDER BY id", "1\n2\n")
+	s.options.Reread = false
+	r = s.start(source, "UPSERT(c, key=id, name=c, reread=merge)")
+	s.awaitEqual(r, "VALUES (1), (2), (3)", "TABLE c")
+	r.Stop()
+	s.options.Reread = true
+	r = s.start(source, sink, "UPSERT(c, key=id, name=d)")
 	r.AwaitLog("keeps the sink's earlier rows")
-	s.awaitEqual(r, "VALUES (1), (2)", "TABLE c")
 	r.Stop()
-	s.exec(t, "DELETE FROM c WHERE id = 2")
-	r = s.start(blocks[0], "UPSERT(c, key=id, name=c, reread=merge)")
-	s.awaitEqual(r, "VALUES (1), (2)", "TABLE c")
-	r.Stop()
-	r = s.start(blocks[:2]...)
+	r = s.start(source, "UPSERT(c, key=id, name=c, reread=replace)")
 	r.AwaitLog("including rows that others wrote")
-	s.awaitEqual(r, "VALUES (2)", "TABLE c")
+	s.awaitEqual(r, "VALUES (3)", "TABLE c")
 	r.Stop()
+}
+
+// Row 99 is another writer's. It survives a new snapshot, --reread and TRUNCATE, which all delete the stream's own rows.
+func testOtherWritersRowsStay(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY, n int")
+	s.exec(t, "ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 1), (2, 2), (3, 3); CREATE TABLE c (id int PRIMARY KEY, n bigint)")
+	const want = "TABLE t UNION VALUES (99, 0)"
+	r := s.start(followTableT, copyToTableC)
+	s.awaitEqual(r, "TABLE t", "TABLE c")
+	s.exec(t, "INSERT INTO c VALUES (99, 0); ALTER TABLE t ALTER n TYPE bigint USING n + 1")
+	s.awaitEqual(r, want, "TABLE c")
+	r.Stop()
+	s.exec(t, "DELETE FROM t WHERE id = 2")
+	s.options.Reread = true
+	r = s.start(followTableT, copyToTableC)
+	s.awaitEqual(r, want, "TABLE c")
+	s.exec(t, "DELETE FROM t WHERE id = 3")
+	s.awaitEqual(r, want, "TABLE c")
+	s.exec(t, "INSERT INTO c VALUES (3, 0); TRUNCATE t")
+	s.awaitEqual(r, "VALUES (3, 0), (99, 0)", "TABLE c")
+	r.Stop()
+	s.want(t, "SELECT count(*) FROM runink_keys WHERE key <> ''", "0\n")
+}
+
+// A sink with reread=replace records no claims, like those of release 0.5.
+func testRowsOfUnknownWriters(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY")
+	s.exec(t, "INSERT INTO t VALUES (1), (2); CREATE TABLE c (LIKE t INCLUDING ALL)")
+	r := s.start(followTableT, "COPY(c, key=id, name=c, reread=replace)")
+	s.awaitEqual(r, "TABLE t", "TABLE c")
+	r.Stop()
+	s.exec(t, "INSERT INTO t VALUES (3)")
+	s.options.Reread = true
+	r = s.start(followTableT, copyToTableC)
+	s.awaitEqual(r, "TABLE t", "TABLE c")
+	r.Stop()
+	s.exec(t, "DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (4)")
+	s.start(followTableT, copyToTableC).AwaitFailure("has not written 1 earlier rows again, and they may be those of another writer")
+	s.want(t, "TABLE c ORDER BY id", "1\n2\n3\n")
 }
 
 func testDiagnosticsOfCopies(t *testing.T, schema *schema) {

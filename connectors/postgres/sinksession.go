@@ -47,6 +47,9 @@ func (s *sinkSession) writerFor(ctx context.Context, e connector.Endpoint, p *co
 		err = w.explain(ledgerOf(p).ensure(ctx, s.conn, w.table))
 	}
 	if err == nil {
+		err = w.explain(w.startClaims(ctx, p))
+	}
+	if err == nil {
 		s.writers[e.Block] = w
 	}
 	return w, err
@@ -98,6 +101,9 @@ func (s *sinkSession) publish(ctx context.Context, writes []*tableWrite) error {
 		if err := w.findTruncate(ctx); err != nil {
 			return err
 		}
+		if err := w.saveDoubtfulKeys(ctx); err != nil {
+			return err
+		}
 		return w.warnAboutEarlierRows(ctx)
 	})
 	if err != nil {
@@ -121,7 +127,7 @@ func (w *tableWrite) warnAboutEarlierRows(ctx context.Context) error {
 	var hasRows bool
 	err := w.conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM "+w.table.name()+")").Scan(&hasRows)
 	if hasRows {
-		fmt.Fprintf(os.Stderr, "warning: table %s has rows from before this stream, which stay even if the source has deleted them; if the table has no other writer, replace them with --reread\n", w.endpoint.Table)
+		fmt.Fprintf(os.Stderr, "warning: table %s has rows from before this stream, which stay even if the source has deleted them; --reread deletes those that this pipeline wrote\n", w.endpoint.Table)
 	}
 	return err
 }
@@ -138,8 +144,8 @@ func (s *sinkSession) write(ctx context.Context, writes []*tableWrite) error {
 		return err
 	}
 	return eachWrite(writes, func(w *tableWrite) error {
-		if w.AtLeastOnce {
-			return nil
+		if err := w.settleClaims(ctx); err != nil || w.AtLeastOnce {
+			return err
 		}
 		return recordPublication(ctx, s.conn, w.table, w.Publication, w.rejected)
 	})

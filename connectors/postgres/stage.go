@@ -47,17 +47,18 @@ func (m merge) statements(deletable string) []string {
 	case m.endpoint.mode != modeUpsert:
 		return []string{m.insert() + " FROM " + m.staged + " AS runink_staged"}
 	case m.endpoint.operation == "":
-		return []string{m.upsert("true")}
+		return append(m.claimStatements(), m.upsert("true"))
 	}
 	updates, isNew := m.updateNullKeys()
-	return slices.Concat(m.deletes(deletable), updates, []string{m.upsert("NOT " + m.isDelete() + " AND " + isNew)})
+	return slices.Concat(m.deletes(deletable), updates, []string{m.upsert("NOT " + m.isDelete() + " AND " + isNew)}, m.claimStatements())
 }
 
-// replacement leaves only the staged rows in the table. It updates the keys that remain instead of deleting them,
+// replacement leaves only the staged rows and those of other writers. It updates the keys that remain instead of deleting them,
 // which would cascade to other tables.
 func (m merge) replacement() []string {
 	remains := "NOT " + m.isDelete()
-	return []string{m.deleteWhere("NOT " + m.hasKey(remains, equalKeys)), m.upsert(remains)}
+	deleteStale := m.deleteWhere(m.ownRows() + " AND NOT " + m.hasKey(remains, equalKeys))
+	return append(m.claimStatements(), deleteStale, m.upsert(remains))
 }
 
 func (m merge) deletes(deletable string) (statements []string) {

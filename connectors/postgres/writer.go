@@ -20,6 +20,7 @@ type writer struct {
 	carried  []sinkColumn // the columns in the carrier of the current publication
 	version  string       // the version of the table definition when the columns were looked up
 	staging  string       // the name of the sink's staging table
+	claims   *claims      // nil if the sink records none
 }
 
 // newWriter looks up a sink's table.
@@ -93,9 +94,11 @@ type tableWrite struct {
 func (w *tableWrite) strict() bool { return w.Refuse == nil }
 
 // replaces reports whether the publication is the first of an upsert after --reread.
-func (w *tableWrite) replaces() bool { return w.Replaces && w.endpoint.mode == modeUpsert }
+func (w *tableWrite) replaces() bool {
+	return (w.Replaces || w.endpoint.replaces) && w.endpoint.mode == modeUpsert
+}
 
-// isComplete reports whether only the rows of this publication may remain in the table.
+// isComplete reports whether the rows of this publication take the place of all the sink's earlier rows.
 func (w *tableWrite) isComplete() bool { return w.lastTruncate != nil || w.replaces() }
 
 // write loads the rows into the table, regardless of the other tables.
@@ -120,14 +123,14 @@ func (w *tableWrite) write(ctx context.Context) error {
 	return err
 }
 
-// truncate deletes the rows that satisfy a condition (see anyRow) if the publication is complete. It does not use
+// truncate deletes the sink's rows that satisfy a condition (see anyRow) if the publication is complete. It does not use
 // TRUNCATE, which would block readers and show an empty table to their older snapshots. A replacement must keep the
 // values of the columns that the sink does not write.
 func (w *tableWrite) truncate(ctx context.Context, deletable string) error {
 	if w.lastTruncate == nil && (!w.replaces() || w.table.hasOtherColumns) {
 		return nil
 	}
-	_, err := w.conn.Exec(ctx, w.deleteWhere(deletable))
+	_, err := w.conn.Exec(ctx, w.deleteWhere(w.ownRows()+" AND "+deletable))
 	return err
 }
 

@@ -138,7 +138,7 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 	for _, block := range spec.AnnotationSources(sl) {
 		a.Inputs = append(a.Inputs, &apiv1.InputFile{Block: block, Uri: plan.AnnotationsURI, Table: true})
 	}
-	a.List, a.System = sl.List, sl.System
+	a.List, a.System, a.Rereads = sl.List, sl.System, spec.Reread && spec.Stream == nil
 	if sl.Resume && !spec.Reread {
 		st, err := s.t.m.tables.State(v, run)
 		if err != nil {

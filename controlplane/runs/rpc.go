@@ -115,7 +115,9 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	warnings = slices.Concat(markWarnings, stateWarnings, tableWarnings, warnings, m.abandonedSources(ctx, v, spec))
 	if spec.Reread && !opts.releaseOnly {
 		for _, r := range p.built.Replacements() {
-			warnings = append(warnings, r.Warning())
+			if warning := r.Warning(); warning != "" {
+				warnings = append(warnings, warning)
+			}
 		}
 	}
 	withWarnings := func(run *apiv1.Run, err error) (*apiv1.Run, error) {

@@ -15,7 +15,26 @@ func TestIncrementalLoadReportsMissingRows(t *testing.T) {
 	m.finish(noWarning, load("id > 1", "append"))
 	m.finish(noWarning, load("id>1", "upsert, key=id"))
 	m.finish("with other steps.*--reread", load("id > 0", "append"))
-	m.finish("keeps the rows that the sources no longer have", load("id > 0", "upsert, key=id"), "--reread")
 	m.expect("replaces the rows of earlier runs.*status [^0]", "check", load("id > 0", "replace"))
+	m.interrupt()
+}
+
+//test:covers controlplane/runs connectors/postgres pipeline/connect
+func TestRereadDeletesOnlyItsOwnRows(t *testing.T) {
+	m := newTeam(t, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE c (LIKE t INCLUDING ALL); INSERT INTO t VALUES (1), (2), (3)")
+	load := func(options string) string {
+		return m.pipeline("load.dsl", "", "@source(DB, name=in, table=t, resume=true, growing=id)", "@sink(DB, name=out, table=c, mode=upsert, key=id"+options+")")
+	}
+	wantRows := func(ids string) {
+		m.exec("DO $$ BEGIN ASSERT ARRAY(TABLE c ORDER BY id) = '{" + ids + "}', ARRAY(TABLE c ORDER BY id)::text; END $$")
+	}
+	m.finish(noWarning, load(""))
+	m.exec("DELETE FROM t WHERE id = 2; INSERT INTO c VALUES (99)")
+	m.finish(noWarning, load(", reread=merge"), "--reread")
+	wantRows("1, 2, 3, 99")
+	m.finish(noWarning, load(""), "--reread")
+	wantRows("1, 3, 99")
+	m.finish("including rows that others wrote", load(", reread=replace"), "--reread")
+	wantRows("1, 3")
 	m.interrupt()
 }

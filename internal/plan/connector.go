@@ -20,6 +20,8 @@ type ConnectorInfo struct {
 	ExactlyOnce bool `json:"once,omitempty"`
 	// Resume is true if the source is read incrementally: a run skips what earlier runs of the pipeline have read.
 	Resume bool `json:"resume,omitempty"`
+	// Deletes is set for a sink with mode=upsert.
+	Deletes Deletion `json:"deletes,omitempty"`
 	// Namespace and Name identify the dataset according to the OpenLineage naming conventions.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`

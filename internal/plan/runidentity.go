@@ -54,13 +54,12 @@ func withoutDates(s string) string { return dateInText().ReplaceAllString(s, "${
 func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 	id := p.Identity()
 	id.RunDetails = RunDetails{Tables: map[string]TableUse{}, Filters: map[string]string{}, Code: p.CodeDigest}
-	var values, undated, steps, conditions, queries []string
+	var steps, conditions, queries []string
+	undated := map[string]string{}
 	for name, value := range params {
-		values = append(values, "${"+name+"}", value)
-		undated = append(undated, "${"+name+"}", withoutDates(value))
+		undated[name] = withoutDates(value)
 	}
-	substitute := strings.NewReplacer(values...).Replace
-	substituteUndated := strings.NewReplacer(undated...).Replace
+	substitute, substituteUndated := substitution(params).Replace, substitution(undated).Replace
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
 		switch c, s := b.Connector, b.Step; {
@@ -94,6 +93,14 @@ func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 	}
 	id.Steps = shortDigest(strings.ReplaceAll(fmt.Sprintf("%q%q", steps, conditions), " ", ""))
 	return id
+}
+
+func substitution(params map[string]string) *strings.Replacer {
+	var pairs []string
+	for name, value := range params {
+		pairs = append(pairs, "${"+name+"}", value)
+	}
+	return strings.NewReplacer(pairs...)
 }
 
 func shortDigest(s string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(s))) }

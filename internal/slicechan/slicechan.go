@@ -95,7 +95,8 @@ type Spec struct {
 	// Members lists the slices that the process runs, beginning with Slice. It is empty if Slice is the only one.
 	Members []Member `json:"members,omitempty"`
 
-	Params map[string]string `json:"params,omitempty"`
+	Params  map[string]string `json:"params,omitempty"`
+	Rereads bool              `json:"rereads,omitempty"` // the run is a batch with --reread
 
 	Inputs  []File `json:"inputs,omitempty"`
 	Outputs []File `json:"outputs,omitempty"`

@@ -205,12 +205,34 @@ func (s *scenario) checkUpdatesUpserted(aggregate, b *graph.Block) {
 
 // streamingSinkKeys are the keys that apply only to sinks of a streaming run. In a batch pipeline, a connector may
 // define its own keys with these names.
-var streamingSinkKeys = []string{"delivery", "every", "size", "reread"}
+var streamingSinkKeys = []string{"delivery", "every", "size"}
 
 func (s *scenario) checkBatchSink(b *graph.Block) {
-	if b.Kind == plan.KindSink && b.Connector == nil {
+	switch {
+	case b.Kind == plan.KindSink && b.Connector == nil:
 		s.parseSinkFlow(b, &plan.Flow{})
+	case b.Kind == plan.KindSink && s.parseReread(b):
+		b.Connector.Deletes = ""
 	}
+}
+
+// parseReread decides which earlier rows a keyed sink deletes, and reports whether it has reread=merge.
+func (s *scenario) parseReread(b *graph.Block) (merges bool) {
+	if b.Upserts() {
+		b.Connector.Deletes = plan.DeletesOwn
+	}
+	switch a := b.AST.Head.Arg("reread"); {
+	case a == nil:
+	case a.Value.Text != "merge" && a.Value.Text != "replace":
+		s.badValue(a.Value, "reread must be replace or merge, not %q", a.Value.Text).WithHint("write reread=merge, or omit reread=")
+	case !b.Upserts():
+		s.badValue(a.Value, "reread= applies only to a sink with mode=upsert").WithHint("remove it")
+	case a.Value.Text == "replace":
+		b.Connector.Deletes = plan.DeletesAll
+	default:
+		return true
+	}
+	return false
 }
 
 func (s *scenario) parseSinkFlow(b *graph.Block, f *plan.Flow) {
@@ -222,14 +244,7 @@ func (s *scenario) parseSinkFlow(b *graph.Block, f *plan.Flow) {
 			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "size: %v", err).WithHint("write size=128Mi")
 		}
 	}
-	if a := head.Arg("reread"); a != nil {
-		f.MergesReread = a.Value.Text == "merge"
-		if !f.MergesReread && a.Value.Text != "replace" {
-			s.badValue(a.Value, "reread must be replace or merge, not %q", a.Value.Text).WithHint("write reread=merge, or omit reread=")
-		} else if !b.Upserts() {
-			s.badValue(a.Value, "reread= applies only to a sink with mode=upsert").WithHint("remove it")
-		}
-	}
+	f.MergesReread = s.parseReread(b)
 	if a := head.Arg("delivery"); a != nil {
 		f.AtLeastOnce = a.Value.Text == "at_least_once"
 		if !f.AtLeastOnce && a.Value.Text != "once" {

@@ -27,6 +27,8 @@ type Connectors struct {
 	// Secrets holds the values of the secrets that blocks pass to their connectors, by path.
 	Secrets    map[string]string
 	Params     map[string]string // of the run; required if a block has a range, or parameters in its options
+	Herd       string            // empty outside a cluster
+	Rereads    bool              // the run is a batch with --reread
 	Log        io.Writer
 	Egress     *os.File    // see Options
 	Prefetcher *Prefetcher // sources that the compiler has already sampled; may be nil
@@ -88,6 +90,13 @@ func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
 	}
 	if e.Follow = b.IsStreaming(); !e.Sink {
 		e.Params = ParamsIn(e.Options, o.Plan.Params, o.Params)
+	}
+	r, ok := o.Plan.ReplacementOf(b)
+	isReplaceable := ok && r.Obstacle == ""
+	e.Replaces = isReplaceable && o.Rereads
+	mayTruncate := e.Follow && e.Options["operation"] != ""
+	if b.Connector.Deletes == plan.DeletesOwn && (isReplaceable || mayTruncate) {
+		e.Ownership = &connector.Ownership{Writer: o.Plan.Writer(o.Herd, o.Params), Doubt: r.Doubt}
 	}
 	return e
 }

@@ -73,8 +73,9 @@ func (t *target) DeliverGroup(ctx context.Context, group []*streaming.Delivery) 
 }
 
 func publishRequest(b *plan.Block, d *streaming.Delivery) wire.Request {
+	replaces := d.Replaces && !b.Flow.MergesReread // The sink may have been edited after it refused the replacement.
 	return wire.Request{
-		Publication: d.ID, Series: d.Series, Number: d.Number, Follows: d.Offset > 0, AtLeastOnce: d.AtLeastOnce, Replaces: d.Replaces,
+		Publication: d.ID, Series: d.Series, Number: d.Number, Follows: d.Offset > 0, AtLeastOnce: d.AtLeastOnce, Replaces: replaces,
 		Parts: partsOf(b, []files.PartFile{d.PartFile}), Refusals: !strict(b),
 	}
 }

@@ -109,7 +109,7 @@ var vocabulary = map[string]*annotationSpec{
 			{"sheet", "The name of the workbook sheet"},
 			{"hive_partitioning", "`true`: columns that appear in directory names, as in `year={year}/`, are omitted from the files ([files.md](../pipelines/writing-files.md#partitioned-output))"},
 			{"mask", "`true`: the sink masks its pii columns ([personal-data.md](../data/personal-data.md#masking-in-sinks))"},
-			{"reread", "In a streaming pipeline, with `mode=upsert`: `merge` keeps the rows that `--reread` does not write again. The default is `replace` ([stream-operations.md](../pipelines/stream-operations.md#starting-from-scratch))"},
+			{"reread", "With `mode=upsert`: `merge` keeps the rows that `--reread` does not write again, and `replace` deletes them all. By default, the pipeline deletes only its own ([stream-operations.md](../pipelines/stream-operations.md#starting-from-scratch))"},
 			{"delivery", "In a streaming pipeline: `at_least_once` writes rows immediately instead of after their checkpoint ([streams.md](../pipelines/streams.md#exactly-once-delivery))"},
 			{"every", "In a streaming pipeline: how often to start a new file, such as `10m`"},
 			{"size", "In a streaming pipeline: the file size at which to start a new file, such as `128Mi`"},

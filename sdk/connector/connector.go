@@ -148,6 +148,11 @@ type Endpoint struct {
 	Range *TimeRange `json:"range,omitempty"`
 	// Params holds the pipeline's parameters that the options of a source name as ${name}. See Facts.BindsParams.
 	Params []Param `json:"params,omitempty"`
+	// Ownership is set during a run, for a sink with mode=upsert that may have to delete its earlier rows. If it is nil, a
+	// replacement or a truncate deletes the rows of all writers.
+	Ownership *Ownership `json:"ownership,omitempty"`
+	// Replaces is like Publication.Replaces, for a batch run with --reread. A sink that ignores it keeps its earlier rows.
+	Replaces bool `json:"replaces,omitempty"`
 }
 
 // Param is a parameter of a pipeline.
@@ -344,7 +349,7 @@ type Publication struct {
 	// publication. Many small publications arrive in succession, and each call to Publish has a new ID.
 	AtLeastOnce bool
 	// Replaces is true for the first publication to a sink with mode=upsert after --reread. In the same commit, the sink
-	// must delete the keys that the publication does not have. The publication may have no rows.
+	// must delete the keys that the publication does not have, within Endpoint.Ownership. The publication may have no rows.
 	Replaces bool
 	// Refuse reports a row that the external system rejected. All other rows are published. The successful call to
 	// Publish must report every skipped row, including rows that an earlier attempt skipped.

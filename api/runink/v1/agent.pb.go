@@ -2596,6 +2596,7 @@ type SliceAssignment struct {
 	Outage         *OutagePolicy `protobuf:"bytes,60,opt,name=outage,proto3" json:"outage,omitempty"`
 	ScratchInStore bool          `protobuf:"varint,71,opt,name=scratch_in_store,json=scratchInStore,proto3" json:"scratch_in_store,omitempty"` // without a disk, the slice may keep temporary files in the S3 store
 	HoldsParts     bool          `protobuf:"varint,72,opt,name=holds_parts,json=holdsParts,proto3" json:"holds_parts,omitempty"`               // the slice may store parts while it runs; see HoldPart
+	Rereads        bool          `protobuf:"varint,80,opt,name=rereads,proto3" json:"rereads,omitempty"`                                       // the run is a batch that ignores its read positions, so its keyed sinks replace their rows
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2864,6 +2865,13 @@ func (x *SliceAssignment) GetScratchInStore() bool {
 func (x *SliceAssignment) GetHoldsParts() bool {
 	if x != nil {
 		return x.HoldsParts
+	}
+	return false
+}
+
+func (x *SliceAssignment) GetRereads() bool {
+	if x != nil {
+		return x.Rereads
 	}
 	return false
 }
@@ -4324,8 +4332,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\xf3\n" +
-	"\n" +
+	"submitHost\"\x8d\v\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -4363,7 +4370,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06outage\x18< \x01(\v2\x17.runink.v1.OutagePolicyR\x06outage\x12(\n" +
 	"\x10scratch_in_store\x18G \x01(\bR\x0escratchInStore\x12\x1f\n" +
 	"\vholds_parts\x18H \x01(\bR\n" +
-	"holdsParts\x1a9\n" +
+	"holdsParts\x12\x18\n" +
+	"\arereads\x18P \x01(\bR\arereads\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +

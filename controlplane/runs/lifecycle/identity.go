@@ -71,7 +71,7 @@ func AdmitIdentity(v barn.View, s *model.Spec, p *plan.Plan) (warnings []string,
 		}
 		warnings = slices.Concat(warnings, adopted, repeated)
 	}
-	return append(warnings, warnOfKeptRows(s, p)...), nil
+	return warnings, nil
 }
 
 // check compares id with the identity of the record. id is nil for a run that predates feature.StateIdentity.

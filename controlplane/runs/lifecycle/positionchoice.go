@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -70,18 +69,4 @@ func (state savedState) warnOfRepeatedRows(r barn.Reader, s *model.Spec, id *pla
 		return warnings == nil
 	})
 	return warnings, err
-}
-
-// warnOfKeptRows tells that --reread does not replace the keyed sinks of a batch run, unlike those of a stream. An
-// incremental load never deletes rows, so its sink may be the only archive of those that the source has purged.
-func warnOfKeptRows(s *model.Spec, p *plan.Plan) (warnings []string) {
-	if !s.Reread || !slices.ContainsFunc(s.Slices, func(sl model.SliceSpec) bool { return sl.Resume }) {
-		return nil
-	}
-	for i := range p.Blocks {
-		if b := &p.Blocks[i]; b.Kind == plan.KindSink && b.Connector != nil && b.Connector.Options["mode"] == "upsert" {
-			warnings = append(warnings, fmt.Sprintf("sink %s: --reread of a batch run keeps the rows that the sources no longer have; to delete them from a table, run once with --reread and mode=replace", b.Name))
-		}
-	}
-	return warnings
 }

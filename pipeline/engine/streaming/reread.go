@@ -18,7 +18,9 @@ func (s *Runner) planReplacement() {
 		}
 		if at := slices.IndexFunc(s.outputs, func(o *Output) bool { return o.b.Name == r.Sink.Name }); at >= 0 && s.n == 0 {
 			s.outputs[at].replaces = r.Obstacle == ""
-			s.log.Warn(r.Warning())
+			if warning := r.Warning(); warning != "" {
+				s.log.Warn(warning)
+			}
 		}
 	}
 	s.awaitsSources = true
