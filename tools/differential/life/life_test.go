@@ -18,6 +18,7 @@ import (
 const stepsPerLife = 10
 
 type database struct {
+	t    *testing.T
 	uri  string
 	conn *pgx.Conn
 }
@@ -26,7 +27,7 @@ func startDatabase(t *testing.T) *database {
 	server := servers.StartPostgres(t)
 	t.Setenv("PGPASSWORD", server.Password)
 	t.Setenv("PGSSLMODE", "disable")
-	db := &database{uri: fmt.Sprintf("postgres://%s@%s/postgres", server.User, server.Address)}
+	db := &database{t: t, uri: fmt.Sprintf("postgres://%s@%s/postgres", server.User, server.Address)}
 	var err error
 	if db.conn, err = pgx.Connect(t.Context(), db.uri); err != nil {
 		t.Fatal(err)
@@ -46,6 +47,10 @@ func (db *database) exec(t *testing.T, statement string) {
 	}
 }
 
+func (db *database) dropSlots() {
+	db.exec(db.t, "SELECT pg_terminate_backend(active_pid, 60000) FROM pg_replication_slots; SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+}
+
 func buildConnectors(t *testing.T) {
 	bin := t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", bin+"/", "./cmd/runink-connect-postgres", "./cmd/runink-connect-iceberg")
@@ -61,7 +66,7 @@ func buildConnectors(t *testing.T) {
 func TestLives(t *testing.T) {
 	testenv.Needs(t, "PostgreSQL")
 	buildConnectors(t)
-	db := startDatabase(t)
+	db, catalog := startDatabase(t), startCatalog(t)
 	var kinds []life
 	for _, target := range targets() {
 		for _, mode := range append([]string{modeReplace}, target.modes[min(1, len(target.modes)):]...) {
@@ -72,7 +77,7 @@ func TestLives(t *testing.T) {
 	for seed := first; seed < first+(steps+stepsPerLife-1)/stepsPerLife && !t.Failed(); seed++ {
 		l := kinds[seed%uint64(len(kinds))]
 		t.Run(fmt.Sprintf("seed=%d,%s,%s", seed, l.target.name, l.mode), func(t *testing.T) {
-			l.T, l.database, l.random = t, db, rand.New(rand.NewPCG(seed, 0))
+			l.T, l.database, l.catalog, l.random = t, db, catalog, rand.New(rand.NewPCG(seed, 0))
 			l.dir, l.table, l.format = t.TempDir(), fmt.Sprint("t", seed), []string{"csv", "jsonl"}[l.random.IntN(2)]
 			l.begin()
 			for range stepsPerLife {
@@ -86,8 +91,12 @@ func TestLives(t *testing.T) {
 // begin gives the target its first rows.
 func (l *life) begin() {
 	if l.target.name == "postgres" {
-		key := map[bool]string{true: "PRIMARY KEY"}[l.mode == modeUpsert]
+		key := map[bool]string{true: "PRIMARY KEY"}[l.mode == modeUpsert || l.mode == modeFollow]
 		l.database.exec(l.T, fmt.Sprintf("CREATE TABLE %s (id text %s, day date, amount numeric, k text, n bigint)", l.table, key))
+	}
+	if l.mode == modeFollow {
+		l.beginStream()
+		return
 	}
 	for _, day := range days() {
 		l.input = append(l.input, l.newRow(day))

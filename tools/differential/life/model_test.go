@@ -2,6 +2,7 @@ package life
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -20,17 +21,19 @@ type life struct {
 	*testing.T
 	random     *rand.Rand
 	database   *database
+	catalog    *catalog
 	dir, table string
 	target     target
 	mode       string
 	format     string
 
-	lastID    int
-	input     []row
-	hasFilter bool
-	rows      []storedRow
-	letters   []string // the IDs
-	history   []string
+	lastID     int
+	input      []row
+	hasFilter  bool
+	ownsTarget bool // the sink has reread=replace
+	rows       []storedRow
+	letters    []string // the IDs
+	history    []string
 }
 
 type storedRow struct {
@@ -132,33 +135,49 @@ func (l *life) expectFailure(err error, pattern string) {
 	}
 }
 
+func (l *life) note(event string) { l.history = append(l.history, event) }
+
+func (l *life) addForeignRow(day string) {
+	l.note("other writer")
+	r := l.newRow(day)
+	l.target.addForeign(l, r)
+	l.rows = append(l.rows, storedRow{r, true})
+}
+
 // step performs one random event.
 func (l *life) step() {
 	day := days()[l.random.IntN(len(days()))]
-	note := func(event string) { l.history = append(l.history, event+" "+day) }
+	l.note("on " + day + ":")
+	if l.mode == modeFollow {
+		l.streamStep(day)
+		return
+	}
+	if l.target.name == "catalog" {
+		staleLoads, losesReply := l.random.IntN(3), l.random.IntN(4) == 0
+		l.note(fmt.Sprintf("%d stale replies, lost reply: %t", staleLoads, losesReply))
+		l.catalog.mislead(staleLoads, losesReply)
+		defer l.catalog.mislead(0, false)
+	}
 	switch n := l.random.IntN(100); {
 	case n < 45:
 		l.input = l.newInput(n < 5)
-		note(fmt.Sprint("load ", l.input))
+		l.note(fmt.Sprint("load ", l.input))
 		l.loadAndCompare(day)
 	case n < 60:
-		note("rerun or backfill")
+		l.note("rerun or backfill")
 		l.loadAndCompare(day)
 	case n < 72:
-		note("edit")
+		l.note("edit")
 		l.hasFilter = !l.hasFilter
 		l.loadAndCompare(day)
 	case n < 85 && l.target.addForeign != nil:
-		note("other writer")
-		r := l.newRow(day)
-		l.target.addForeign(l, r)
-		l.rows = append(l.rows, storedRow{r, true})
+		l.addForeignRow(day)
 	case n < 98:
-		note("broken rule")
+		l.note("broken rule")
 		l.writeInput(l.newInput(false))
 		l.expectFailure(l.load(day, `@quality("rowCount", mustBeGreaterThan=1000)`), "rowCount")
 	default:
-		note("late row")
+		l.note("late row")
 		l.writeInput(l.withLateRow(day))
 		l.expectFailure(l.load(day, ""), "inferred")
 	}
@@ -173,7 +192,9 @@ func (l *life) compare() {
 	}
 	l.expectSame("the target", l.stored(), want)
 	text, err := os.ReadFile(filepath.Join(l.dir, "rejected.jsonl"))
-	l.must(err)
+	if !errors.Is(err, os.ErrNotExist) { // A stream creates the file for its first dead letter.
+		l.must(err)
+	}
 	var letters []string
 	for line := range strings.Lines(string(text)) {
 		letters = append(letters, cmp.Or(append(idInLetter.FindStringSubmatch(line), "", "")[1], line))

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // The ways in which a sink treats the rows that its target has.
@@ -16,7 +18,7 @@ const (
 	modeOverwrite = "overwrite"
 )
 
-// target is a kind of sink. In its texts, NAME stands for the life's table, DIR for its directory and DB for the server.
+// target is a kind of sink. In its texts, NAME stands for the life's table, DIR for its directory, DB for the server and CATALOG for the catalog's options.
 type target struct {
 	name   string
 	uri    string   // with the options that both a sink and a source need
@@ -33,13 +35,14 @@ func targets() []target {
 		{name: "file", uri: `"file://out.parquet"`},
 		{name: "files", uri: `"file://out/{day}.csv"`, source: `"file://out/*.csv", types=["amount=string"]`, addForeign: addFile},
 		{name: "table", uri: `"table://t"`, modes: []string{modeReplace, modeAppend, modeOverwrite}},
-		{name: "postgres", uri: `"DB", table=NAME`, modes: []string{modeReplace, modeAppend, modeUpsert, modeOverwrite}, addForeign: insertRow, ownsAllRows: true},
-		{name: "iceberg", uri: `"iceberg://DIR/lake"`, modes: []string{modeReplace, modeAppend, modeUpsert, modeOverwrite}, addForeign: appendByPipeline, ownsAllRows: true},
+		{name: "postgres", uri: `"DB", table=NAME`, modes: []string{modeReplace, modeAppend, modeUpsert, modeOverwrite, modeFollow}, addForeign: insertRow, ownsAllRows: true},
+		{name: "iceberg", uri: `"iceberg://DIR/lake"`, modes: []string{modeReplace, modeAppend, modeUpsert, modeOverwrite, modeFollow}, addForeign: appendByPipeline, ownsAllRows: true},
+		{name: "catalog", uri: `"iceberg://shop.NAME", CATALOG`, modes: []string{modeReplace, modeAppend, modeUpsert}, addForeign: appendByPipeline, ownsAllRows: true},
 	}
 }
 
 func (l *life) expand(text string) string {
-	return strings.NewReplacer("NAME", l.table, "DIR", l.dir, "DB", l.database.uri).Replace(text)
+	return strings.NewReplacer("NAME", l.table, "DIR", l.dir, "DB", l.database.uri, "CATALOG", l.catalog.options).Replace(text)
 }
 
 func addFile(l *life, r row) {
@@ -52,7 +55,11 @@ func insertRow(l *life, r row) {
 
 func appendByPipeline(l *life, r row) {
 	l.write("other.csv", csvHeader+"\n"+r.csv()+"\n")
-	l.must(l.run(nil, `@source("file://other.csv", types=["k=string"], on_error=fail)`, `@step("derive", n="int(k)", on_error=fail)`,
+	columns := `@step("derive", n="int(k)", on_error=fail)`
+	if l.mode == modeFollow {
+		columns = `@step("select", fields=[id, day, amount])`
+	}
+	l.must(l.run(nil, `@source("file://other.csv", types=["k=string"], on_error=fail)`, columns,
 		"@sink("+l.expand(l.target.uri)+", mode=append, on_error=fail)"))
 }
 
@@ -62,6 +69,13 @@ func (l *life) stored() (rows []string) {
 		left, err := filepath.Glob(filepath.Join(l.dir, "out", "*.csv"))
 		l.must(err)
 		return left
+	}
+	if l.target.name == "postgres" {
+		found, err := l.database.conn.Query(l.Context(), "SELECT id || '=' || amount FROM "+l.table)
+		l.must(err)
+		rows, err = pgx.CollectRows(found, pgx.RowTo[string])
+		l.must(err)
+		return rows
 	}
 	source := l.target.source
 	if source == "" {
