@@ -367,3 +367,40 @@ func testFirstRowsAreNotLate(t *testing.T, schema *schema) {
 	r.Stop()
 	s.want(t, "SELECT count(*), sum(n) FROM c", fmt.Sprintf("16\t%d\n", 16*60))
 }
+
+func testGoStepsBeforeACopy(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id bigint PRIMARY KEY, amount bigint NOT NULL")
+	const code = `package x
+
+type Row struct {
+	ID     int64
+	Amount *int64
+	Op     string
+}
+
+func IsLarge(r Row) bool { return r.Amount != nil && *r.Amount > 1 }
+
+func DeleteSmall(r Row) (Row, error) {
+	if !IsLarge(r) {
+		r.Op = "delete"
+	}
+	return r, nil
+}
+`
+	for name, text := range map[string]string{"go.mod": "module example.com/x\n\ngo 1.27\n", "x.go": code} {
+		if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for want, blocks := range map[string][]string{
+		"error[E219]: a row stays in replica":      {`@step("IsLarge")`},
+		"error[E219]: to keep the replica correct": {`@step("IsLarge")`, `@sink("file://out.jsonl")`, `@step("filter", from=t, where="amount > 1")`},
+		"": {`@step("DeleteSmall")`},
+	} {
+		dsl := s.dsl(followTableT+` @contract("Row")`, strings.Join(blocks, "\n\n"), copyToTableC)
+		if got := connectortest.Compile(t, s.dir, dsl, "").Diags.Render(); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%q: want %q, got\n%s", blocks, want, got)
+		}
+	}
+}

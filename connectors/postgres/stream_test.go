@@ -27,7 +27,7 @@ func TestFollowTables(t *testing.T) {
 		"quiet": testIdleTable, "large_values": testLargeValues, "skipped": testSkipped, "broken": testBreakingChanges,
 		"unfollowable": testUnsupportedTables, "rights": testPrivileges, "local_stream": testLocalStream, "before_truncate": testBeforeTruncate,
 		"without_op": testAppendWithoutOperation, "expiring_totals": testExpiringTotalsAreRefused, "marks": testMarksSurviveChanges,
-		"no_new_rows": testChangesAreNotNewRows, "copies": testCopiesStayConsistent, "every_value": testCopyKeepsEveryValue, "in_a_file": testChangesInAFile,
+		"go_steps": testGoStepsBeforeACopy, "no_new_rows": testChangesAreNotNewRows, "copies": testCopiesStayConsistent, "every_value": testCopyKeepsEveryValue, "in_a_file": testChangesInAFile,
 		"empty_arrays": testEmptyTableWithArrays, "rejected": testRejectedChangeEndsTheRun, "corrections": testCorrections, "not_late": testFirstRowsAreNotLate,
 		"unlogged": testUnloggedChanges, "restored_sink": testRestoredSink, "restored_copy": testRestoredCopy, "silent": testStalledConnection,
 		"unique_values": testUniqueValuesMove, "deferred_key": testDeferrableKey, "null_keys": testNullKeys, "renamed": testRenamedSourceLeavesSlot,

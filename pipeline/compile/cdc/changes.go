@@ -35,7 +35,7 @@ type changeFlow struct {
 	conditionBlock   *graph.Block
 	needsCommitTimes bool // see connector.Usage
 	splitVisible     bool // some block can distinguish an update from a delete plus an insert
-	namesOperation   bool // see changePath
+	readsOperation   bool // a step or a condition reads the operation column, as a Go function that receives it may
 	hasReplica       bool
 	needsEveryChange bool           // some reader is neither a replica nor a table
 	hasDeadLetters   bool           // some block can write dead letters
@@ -58,8 +58,6 @@ type changePath struct {
 	statefulBlock   *graph.Block
 	treatedAsEvents bool
 	splitVisible    bool // see changeFlow.splitVisible
-	// namesOperation is true once a block has named the operation column, whereas a Go function may only pass it on.
-	namesOperation bool
 	// heedsOperation is true once a step has turned the changes into a table, or has used the operation for its state.
 	heedsOperation bool
 	isTable        bool // a step has turned the changes into a table
@@ -124,7 +122,7 @@ func traceChanges(g *graph.Graph, loader *gotypes.Loader, source *graph.Block) *
 	if f.conditionBlock != nil && f.splitVisible {
 		d := g.StreamingError(f.conditionBlock, "to keep the replica correct, %s sends updates of %s as a delete plus an insert, and its other readers also see them that way", source.Name, strings.Join(f.identity, ", ")).
 			WithHint("to let those readers see the updates, give them a second source for the same table")
-		if !f.namesOperation { // A log of the changes still leads to the same table.
+		if !f.readsOperation { // A log of the changes still leads to the same table.
 			d.Warn()
 		}
 	}
@@ -179,7 +177,6 @@ func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	f.hasDeadLetters = f.hasDeadLetters || writesDeadLetters(b)
 	condition := graph.ConditionColumns(b, from.Output)
 	f.markComputed(&p, condition)
-	f.markNamed(&p, condition)
 	f.checkBesideTable(b, p, condition)
 	p.addConditionColumns(b, condition)
 	if b.Kind == plan.KindSink {
@@ -192,9 +189,6 @@ func (f *changeFlow) visitBlock(b, from *graph.Block, p changePath) {
 	st, props, reads := b.Step, b.Properties(), graph.ComputedColumns(b)
 	latest := st.Timed != nil && st.Timed.Latest
 	f.markComputed(&p, reads)
-	if st.Func == "" {
-		f.markNamed(&p, reads)
-	}
 	f.checkBesideTable(b, p, reads)
 	p.isTable = p.isTable || b == tableStep(f.Graph, f.source)
 	p.heedsOperation = p.heedsOperation || p.isTable || st.Timed != nil && slices.Contains(p.originsOf(reads), f.source.Operation)
@@ -229,16 +223,9 @@ func (f *changeFlow) markComputed(p *changePath, columns []string) {
 		if sourceColumn, ok := p.verbatim[column]; ok {
 			f.computed[sourceColumn] = true
 			if sourceColumn == f.source.Operation {
-				p.treatedAsEvents, p.splitVisible, f.splitVisible = true, true, true
+				p.treatedAsEvents, p.splitVisible, f.splitVisible, f.readsOperation = true, true, true, true
 			}
 		}
-	}
-}
-
-// markNamed records that the pipeline names the given input columns.
-func (f *changeFlow) markNamed(p *changePath, columns []string) {
-	if slices.ContainsFunc(columns, func(column string) bool { return p.verbatim[column] == f.source.Operation }) {
-		p.namesOperation, f.namesOperation = true, true
 	}
 }
 
@@ -328,11 +315,8 @@ func (f *changeFlow) checkReplica(sink *graph.Block, p changePath) {
 	switch {
 	case len(nonKeyColumns) == 0:
 	case p.splitVisible:
-		d := f.errorOnce(p.conditionBlock, "a row stays in replica %q when an update of %s makes it fail this condition", sink.Name, strings.Join(nonKeyColumns, ", ")).
-			WithHint("do not read column %s in any step before the replica; the source can then delete such rows. To keep them, remove operation= from the sink", f.source.Operation)
-		if !p.namesOperation { // A Go function may turn such an update into a delete itself.
-			d.Warn()
-		}
+		f.errorOnce(p.conditionBlock, "a row stays in replica %q when an update of %s makes it fail this condition", sink.Name, strings.Join(nonKeyColumns, ", ")).
+			WithHint("do not read column %s in any step before the replica; the source can then delete such rows. With a Go step, drop no row, and set %[1]s to \"delete\" instead. To keep the rows, remove operation= from the sink", f.source.Operation)
 	case f.conditionalPaths[table] > 0:
 		f.errorOnce(sink, "changes to the same row can reach %s through several branches and arrive out of order", sink.Connector.Name).
 			WithHint("use a single branch: combine the conditions with or, and choose values in a derive step with the ?: operator")
