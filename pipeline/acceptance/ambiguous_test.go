@@ -115,3 +115,11 @@ func TestFirstRecordBeyondTheSampleSize(t *testing.T) {
 		run(t, dir, dsl).wantError(t, "longer than 16777216 bytes")
 	}
 }
+
+func TestRowsOfNullsSurviveACSVFile(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in.jsonl", `{"s":"x","n":1}`+"\n{}\n"+`{"s":"y","n":2}`+"\n{}\n")
+	run(t, dir, "@source(\"file://in.jsonl\", on_error=fail)\n\n@sink(\"file://copy.csv\", on_error=fail)\n\n@sink(\"file://out.jsonl\", from=in, on_error=fail)")
+	run(t, dir, readPipeline("copy.csv", "")).wantRows(t, `{"s":"x","n":1}`, `{"s":null,"n":null}`, `{"s":"y","n":2}`, `{"s":null,"n":null}`)
+	run(t, dir, sourceAndStep("copy.csv", "", sqlStep("SELECT count(*) AS n FROM src"))).wantRows(t, `{"n":4}`)
+}

@@ -44,6 +44,7 @@ func NewEncoder(b *planner.Block, fields []plan.Field, f *format.Def, params map
 	switch {
 	case b.Format == csv.Def.Name:
 		sep := Separator(b.Block)
+		w.MarksNullRows = b.Connector == nil || b.Connector.Replaces // A database would refuse the mark.
 		enc = &lineEncoder{head: w.Header(sep), appendRow: func(dst []byte, b *vector.Batch, row int) ([]byte, error) { return w.AppendCSV(dst, b, row, sep) }}
 	case b.Format == jsonl.Def.Name:
 		enc = &lineEncoder{appendRow: w.AppendJSON}

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"slices"
 	"strconv"
 	"time"
 	"unsafe"
@@ -22,6 +23,9 @@ type Writer struct {
 
 	// EscapesDocuments applies jsonl.EscapeDocument to the JSON columns of JSON rows.
 	EscapesDocuments bool
+	// MarksNullRows tells a CSV row of only nulls from the empty lines that spreadsheets save, which sources skip. Its
+	// first number, boolean or timestamp is written as "", which cannot be a value of those types.
+	MarksNullRows bool
 }
 
 // NewWriter returns a Writer for the given fields.
@@ -117,6 +121,7 @@ func (w *Writer) Header(sep byte) []byte {
 
 // AppendCSV appends a row as a CSV record, without a newline.
 func (w *Writer) AppendCSV(dst []byte, b *vector.Batch, row int, sep byte) (_ []byte, err error) {
+	start := len(dst)
 	for i, v := range b.Cols {
 		if i > 0 {
 			dst = append(dst, sep)
@@ -134,6 +139,11 @@ func (w *Writer) AppendCSV(dst []byte, b *vector.Batch, row int, sep byte) (_ []
 				dst = csv.AppendString(dst, unsafe.String(unsafe.SliceData(dst[from:]), end-from), sep)
 				dst = append(dst[:from], dst[end:]...)
 			}
+		}
+	}
+	if size := len(dst) - start; size == len(b.Cols)-1 && size > 0 && w.MarksNullRows {
+		if i := slices.IndexFunc(w.fields, func(f field) bool { return f.class != plainString && f.class != nested && f.class != duration }); i >= 0 {
+			dst = slices.Insert(dst, start+i, '"', '"')
 		}
 	}
 	return dst, nil
