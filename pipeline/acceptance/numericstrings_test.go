@@ -81,3 +81,24 @@ func TestQuotedAmountsAreReported(t *testing.T) {
 		}
 	}
 }
+
+func TestQuotedNumbersInMembers(t *testing.T) {
+	const data = `{"m":{"a":"10","b":"9","w":"x","l":[{"n":"1"}]}}` + "\n" + `{"m":{"a":"9","b":"n/a","w":"1","l":[]}}`
+	dir := t.TempDir()
+	write(t, dir, "in.jsonl", data)
+	for _, step := range []string{
+		`@step("derive", s="m.a + m.b")`, `@step("derive", s="m.a > m.b")`, `@step("aggregate", key=[], s="max(m.l[0].n)")`,
+		sqlStep("SELECT max(m.a) FROM src"), sqlStep("SELECT m.a > m.b FROM src"), sqlStep("SELECT m.* FROM src ORDER BY 1"),
+	} {
+		t.Run(step, func(t *testing.T) { run(t, dir, sourceAndStep("in.jsonl", "", step)).wantError(t, "numbers in quotes") })
+	}
+	for _, c := range [][3]string{
+		{"", `@step("aggregate", key=[], v="max(int(m.a))")`, `{"v":10}`},
+		{"", `@step("aggregate", key=[], v="max(string(m.a))")`, `{"v":"9"}`},
+		{"", `@step("aggregate", key=[], v="max(m.w)")`, `{"v":"x"}`},
+		{"", sqlStep("SELECT max(m.a::int) AS v FROM src WHERE m.a <> '8'"), `{"v":10}`},
+		{"", sqlStep("SELECT max(m->>'a') AS v FROM src"), `{"v":"9"}`},
+	} {
+		t.Run(c[1], func(t *testing.T) { run(t, dir, sourceAndStep("in.jsonl", c[0], c[1])).wantRows(t, c[2]) })
+	}
+}

@@ -20,6 +20,8 @@ type part struct {
 	isHuge      bool // some value is an integer that only a float can hold
 	isZoned     bool // some value has a zone, although the first has none
 	hasInfinity bool // some value is the text of an infinite time, which typ ignores
+
+	hasQuotedNumber, hasWord bool // what the strings hold, apart from blanks and null markers
 }
 
 const (
@@ -70,6 +72,11 @@ func (p *part) child(name string, likely int) *part {
 }
 
 func (p *part) add(raw []byte, level int) {
+	if !p.hasWord && len(raw) > 0 && raw[0] == '"' && !isBlank(raw) {
+		s := string(bytes.Trim(raw, `"`))
+		isNumber := isPlainNumber(s)
+		p.hasQuotedNumber, p.hasWord = p.hasQuotedNumber || isNumber, !isNumber && !slices.Contains(nullMarkers, s)
+	}
 	if len(raw) == 0 || raw[0] == 'n' || p.typ == "json" || raw[0] == '"' && p.typ == "string" {
 		return
 	}
@@ -193,6 +200,7 @@ func (p *part) addText(b []byte) {
 func (p *part) merge(o *part) {
 	p.isLong = p.isLong || o.isLong
 	p.isHuge = p.isHuge || o.isHuge
+	p.hasQuotedNumber, p.hasWord = p.hasQuotedNumber || o.hasQuotedNumber, p.hasWord || o.hasWord
 	p.isZoned = p.isZoned || o.isZoned
 	p.hasInfinity = p.hasInfinity || o.hasInfinity
 	if o.typ != "" && p.widen(o.typ) {

@@ -51,7 +51,28 @@ func (q *numericStrings) reason() string {
 	return fmt.Sprintf(" because the file stores its numbers as text, such as %.40q; use a cast step to convert plain numbers, and the replace function to remove symbols", q.amount)
 }
 
-// NumericTextColumns returns the text columns that may contain numbers, except those that a connector has declared.
+// NumericTextColumns returns the text columns that may contain numbers, except those that a connector has declared. It
+// adds the MemberName of each such member of an inferred column.
 func (t *Table) NumericTextColumns() []string {
-	return slices.DeleteFunc(slices.Clone(t.numericText), func(name string) bool { return t.declared[name] })
+	names := slices.DeleteFunc(slices.Clone(t.numericText), func(name string) bool { return t.declared[name] })
+	for _, f := range t.Fields {
+		if s := t.notations[f.Name]; s != nil && t.IsInferred(f.Name) {
+			names = s.part.appendNumericMembers(names, f.Name)
+		}
+	}
+	return names
+}
+
+// MemberName names a member of a column, or of another member. The elements of a list have an empty key.
+func MemberName(parent, key string) string { return parent + "\n" + plan.NormalizeName(key) }
+
+func (p *part) appendNumericMembers(names []string, parent string) []string {
+	for _, c := range p.children {
+		name := MemberName(parent, c.name)
+		if c.typ == "string" && c.hasQuotedNumber && !c.hasWord {
+			names = append(names, name)
+		}
+		names = c.appendNumericMembers(names, name)
+	}
+	return names
 }

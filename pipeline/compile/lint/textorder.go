@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/sql"
@@ -90,7 +91,7 @@ func (c *comparisonCheck) doubtsAboutJSON(column string) []*trackedText {
 
 // doubtsAboutMember returns the doubts about n if it reads a member as text.
 func (c *comparisonCheck) doubtsAboutMember(n *expr.Node) []*trackedText {
-	if n.Op != expr.OpCall || !n.IsJSONMember() || c.isSQL() {
+	if n.Op != expr.OpCall || n.Name != "get" {
 		return nil
 	}
 	d, conversion := doubt{subject: "get(…)"}, "float"
@@ -98,6 +99,14 @@ func (c *comparisonCheck) doubtsAboutMember(n *expr.Node) []*trackedText {
 		d.subject = memberText(n.Args[0].Name, n.Path)
 	}
 	switch shape := c.shapeOfMember(n); {
+	case c.isQuotedNumber(n):
+		d.cause, d.content = "its values are numbers in quotes", otherValues
+		if c.isSQL() {
+			d.subject, d.hint = "a member", `cast the member to a number; types=["COLUMN=json"] on the source confirms that it is text`
+			return doubtful(nil, "", d)
+		}
+	case c.isSQL() || !n.IsJSONMember():
+		return nil
 	case shape.Type == "json":
 		d.cause = "its type is unknown"
 	case plan.IsInteger(shape.Type):
@@ -113,16 +122,36 @@ func (c *comparisonCheck) doubtsAboutMember(n *expr.Node) []*trackedText {
 	return doubtful(nil, "", d)
 }
 
+func selectionOf(get *expr.Node) (column *expr.Node, path []string) {
+	if get.Path != nil && get.Args[0].Op == expr.OpField {
+		return get.Args[0], get.Path
+	}
+	return get.Selection()
+}
+
+// isQuotedNumber reports whether a call of get reads a member whose sampled values are all numbers in quotes.
+func (c *comparisonCheck) isQuotedNumber(get *expr.Node) bool {
+	column, path := selectionOf(get)
+	if column == nil || c.blockWith(column.Name) == nil {
+		return false
+	}
+	source, name := c.blockWith(column.Name).SourceOfColumn(column.Name)
+	for _, key := range path {
+		if isIndex(key) {
+			key = ""
+		}
+		name = infer.MemberName(name, key)
+	}
+	return source != nil && slices.Contains(source.NumericTextColumns, name)
+}
+
 // shapeOfMember returns what a schema or a sample shows about the result of a call of get, and otherwise JSON.
 func (c *comparisonCheck) shapeOfMember(get *expr.Node) plan.Shape {
 	unknown, text := plan.Shape{Field: plan.Field{Type: "json"}}, plan.Shape{Field: plan.Field{Type: "string"}}
 	if get.Args[0].PlanType() == "[]string" {
 		return text
 	}
-	column, path := get.Selection()
-	if get.Path != nil && get.Args[0].Op == expr.OpField {
-		column, path = get.Args[0], get.Path
-	}
+	column, path := selectionOf(get)
 	if column == nil {
 		return unknown
 	}
