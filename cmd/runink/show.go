@@ -175,7 +175,7 @@ func inspectURI(c *cobra.Command, uri string, readOptions plan.ReadOptions, rows
 	if s.MiddleOmitted {
 		rows = 0
 	}
-	if t, err = infer.Files(s.Files(), format, readOptions, rows); err != nil {
+	if t, err = infer.Samples(s.Files(), s.Truncated, format, readOptions, rows); err != nil {
 		return nil, err
 	}
 	t.SampledAll = t.SampledAll && !s.HasUnsampledFiles

@@ -77,7 +77,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 				return fail("it cannot be sampled: "+err.Error(), "add a contract")
 			}
 		}
-		t, err := infer.FilesWithKnownColumns(sample.Files(), b.Format, b.FileOptions(), sample.Columns)
+		t, err := infer.FilesWithKnownColumns(sample.Files(), sample.Truncated, b.Format, b.FileOptions(), sample.Columns)
 		if err == nil {
 			b.EstimatedRows = extrapolateRows(t, &sample)
 			t.SampledAll = t.SampledAll && !sample.HasUnsampledFiles

@@ -24,6 +24,8 @@ type Sample struct {
 	// MiddleOmitted is true if File contains only the start and the end of the original, with zeros in between. Such
 	// a sample is enough to read the columns, but its rows may not be readable.
 	MiddleOmitted bool
+	// Truncated lists the text files among Files that may end before their originals do.
+	Truncated []string
 	// HasUnsampledFiles is true if the source has other files or partitions that are not fully included in the sample.
 	HasUnsampledFiles bool
 	// Names lists all files or partitions of the source.
@@ -148,6 +150,9 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 	}
 	info, statErr := f.Stat()
 	err = errors.Join(err, statErr, f.Close())
+	if err == nil {
+		s.noteSize(s.File, info.Size(), opts)
+	}
 	typed := len(types) > 0 && !slices.ContainsFunc(types, func(c connector.Column) bool { return c.Type == "" })
 	s.Empty = err == nil && info.Size() == 0 && len(s.ExtraFiles) == 0
 	if s.Empty && !(e.Follow && typed) {
@@ -157,6 +162,13 @@ func FetchSample(ctx context.Context, e connector.Endpoint, opts Sampling) (s Sa
 		return s, errors.Join(err, s.Remove())
 	}
 	return s, nil
+}
+
+// noteSize records whether a sample has the extra byte that shows that more data follows.
+func (s *Sample) noteSize(file string, size int64, opts Sampling) {
+	if !opts.Indexed && size > opts.Size {
+		s.Truncated = append(s.Truncated, file)
+	}
 }
 
 // skipsMiddle reports whether the sample of a split omits the middle of the file.

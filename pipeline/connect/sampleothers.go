@@ -57,6 +57,7 @@ func (s *Sample) sampleOthers(ctx context.Context, c *Client, l connector.Listin
 		if err := os.Mkdir(filepath.Dir(name), 0o700); err != nil {
 			return errs.E(errs.Unavailable, op, "%w", err)
 		}
+		s.noteSize(name, split.Size, splitOpts)
 		f, err := os.Create(name)
 		if err != nil {
 			return errs.E(errs.Unavailable, op, "%w", err)

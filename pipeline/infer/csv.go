@@ -87,7 +87,7 @@ func (t *Table) sampleFields(head format.Head, names []string, width int, cols *
 	}
 	t.note(file.Text().Notes...)
 	cols.semicolons = file.Separator() == ';'
-	data, err := wholeRecords(head, file.Text())
+	data, err := t.wholeRecords(head, file.Text())
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (t *Table) sampleFields(head format.Head, names []string, width int, cols *
 }
 
 // wholeRecords returns the records of a sample, without the one in which it ends.
-func wholeRecords(head format.Head, text *format.Text) ([]byte, error) {
+func (t *Table) wholeRecords(head format.Head, text *format.Text) ([]byte, error) {
 	data := head.Data[text.Start:]
 	if head.Complete {
 		return data, nil
@@ -127,7 +127,7 @@ func wholeRecords(head format.Head, text *format.Text) ([]byte, error) {
 	if end := text.Next(data, nearEnd, false); end >= 0 {
 		return data[:end], nil
 	}
-	if text.Next(data, 0, false) < 0 && !isLargestSample(head) {
+	if text.Next(data, 0, false) < 0 && !t.isLargestSample {
 		return nil, format.ErrShort
 	}
 	// A quote is still open. As in a run, it counts as a mistake in its line.

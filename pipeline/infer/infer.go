@@ -81,10 +81,11 @@ type Table struct {
 	onlyBlanks map[string]bool       // columns without any other value
 	rowText    map[string]bool       // see plaintext.Findings.RowText
 
-	textNumbers textNumbers
-	header      []string        // the names of all fields of a CSV file, if the source has no other file
-	hasBareNaN  bool            // a JSON file has NaN without quotes
-	hasWords    map[string]bool // text columns with a value that no number format explains
+	textNumbers     textNumbers
+	header          []string        // the names of all fields of a CSV file, if the source has no other file
+	isLargestSample bool            // see sampleText
+	hasBareNaN      bool            // a JSON file has NaN without quotes
+	hasWords        map[string]bool // text columns with a value that no number format explains
 }
 
 // ForContract returns the options that a source with a contract needs for the file. With a contract, null= applies
@@ -124,15 +125,15 @@ func (t *Table) WidenLists() {
 // File infers the table in a file. opts holds the options that the source already specifies, and rows limits the
 // length of Table.Rows.
 func File(name, formatName string, opts plan.ReadOptions, rows int) (*Table, error) {
-	return readFile(name, formatName, opts, rows, SampleSize)
+	return readFile(name, formatName, opts, rows, SampleSize, false)
 }
 
-func readFile(name, formatName string, opts plan.ReadOptions, rows, size int) (*Table, error) {
+func readFile(name, formatName string, opts plan.ReadOptions, rows, size int, isTruncated bool) (*Table, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, errs.E(errs.NotFound, "read "+name, "%w", err).WithHint("check that the file exists")
 	}
-	t, err := read(f, formatName, opts, rows, size)
+	t, err := read(f, formatName, opts, rows, size, isTruncated)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return nil, wrapFileError(name, err)
 	}
@@ -142,11 +143,11 @@ func readFile(name, formatName string, opts plan.ReadOptions, rows, size int) (*
 // Read is like File, but reads the content from r. If formatName is "", the format is detected from the first
 // character. A recognised magic number takes precedence over formatName.
 func Read(r io.Reader, formatName string, opts plan.ReadOptions, rows int) (*Table, error) {
-	return read(r, formatName, opts, rows, SampleSize)
+	return read(r, formatName, opts, rows, SampleSize, false)
 }
 
 // read implements Read, sampling size bytes of a text file.
-func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int) (*Table, error) {
+func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int, isTruncated bool) (*Table, error) {
 	in := bufio.NewReader(r)
 	head, err := in.Peek(max(formats.MagicSize(), 16))
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -166,7 +167,9 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 	if err != nil {
 		return nil, err
 	}
-	t, err := sampleText(plain, size, func(sampled format.Head) (*Table, error) { return fromSample(sampled, def, plain, opts, rows) })
+	t, err := sampleText(plain, size, isTruncated, func(sampled format.Head, isLargest bool) (*Table, error) {
+		return fromSample(sampled, isLargest, def, plain, opts, rows)
+	})
 	if closeErr := plain.Close(); err == nil {
 		err = closeErr
 	}
@@ -178,7 +181,7 @@ func read(r io.Reader, formatName string, opts plan.ReadOptions, rows, size int)
 
 // fromSample infers a table from the start of a text. def is nil if the format is unknown. It returns format.ErrShort if
 // the sample ends before the first record does.
-func fromSample(sampled format.Head, def *format.Def, plain *plaintext.Text, opts plan.ReadOptions, rows int) (_ *Table, err error) {
+func fromSample(sampled format.Head, isLargest bool, def *format.Def, plain *plaintext.Text, opts plan.ReadOptions, rows int) (_ *Table, err error) {
 	if def == nil {
 		def = &csv.Def
 		if start := strings.TrimLeft(string(sampled.Data[:min(len(sampled.Data), 1024)]), " \t\r\n"); strings.HasPrefix(start, "{") || strings.HasPrefix(start, "[") {
@@ -192,7 +195,7 @@ func fromSample(sampled format.Head, def *format.Def, plain *plaintext.Text, opt
 		}
 	}
 	opts.Unpack, opts.Element = opts.Unpack || plain.Unpacked, plain.Element
-	t := &Table{Format: NameOf(def), base: cmp.Or(def.Base, def.Name), ReadOptions: opts, SampledAll: sampled.Complete}
+	t := &Table{Format: NameOf(def), base: cmp.Or(def.Base, def.Name), ReadOptions: opts, SampledAll: sampled.Complete, isLargestSample: isLargest}
 	t.note(plain.Notes...)
 	t.Notes = append(t.Notes, plain.LateNotes.All()...)
 	t.revisedHeader = plain.RevisedHeader

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -15,10 +16,12 @@ type input struct {
 	name   string
 	file   int // index of the file or archive among the source's files
 	member *plaintext.Member
+
+	isTruncated bool // the file is the start of a longer one
 }
 
 // inputsOf returns the inputs that a source reads from files, and a function that closes any archives it opened.
-func inputsOf(files []string, opts *plan.ReadOptions) (inputs []input, closeAll func() error, err error) {
+func inputsOf(files, truncated []string, opts *plan.ReadOptions) (inputs []input, closeAll func() error, err error) {
 	var closers []io.Closer
 	closeAll = func() (err error) {
 		for _, c := range closers {
@@ -28,7 +31,7 @@ func inputsOf(files []string, opts *plan.ReadOptions) (inputs []input, closeAll 
 	}
 	for i, name := range files {
 		if !opts.HasMemberPattern() {
-			inputs = append(inputs, input{name: name, file: i})
+			inputs = append(inputs, input{name: name, file: i, isTruncated: slices.Contains(truncated, name)})
 			continue
 		}
 		if len(inputs) > maxFiles {
@@ -52,13 +55,13 @@ func inputsOf(files []string, opts *plan.ReadOptions) (inputs []input, closeAll 
 
 func (in *input) read(formatName string, opts plan.ReadOptions, rows, size int) (*Table, error) {
 	if in.member == nil {
-		return readFile(in.name, formatName, opts, rows, size)
+		return readFile(in.name, formatName, opts, rows, size, in.isTruncated)
 	}
 	r, err := in.member.Open()
 	if err != nil {
 		return nil, err
 	}
-	t, err := read(r, formatName, opts, rows, size)
+	t, err := read(r, formatName, opts, rows, size, false)
 	if err == nil && t.hasSchema {
 		err = errs.E(errs.Invalid, "read source", "cannot read a %s file from an archive", t.Format).WithHint("extract the file first; this format has its own compression")
 	}

@@ -134,14 +134,14 @@ const (
 	shortSampleMinRows = 1000
 )
 
-// FilesWithKnownColumns is like Files, for a source that reports some of its columns. The caller applies those columns with
+// FilesWithKnownColumns is like Samples, for a source that reports some of its columns. The caller applies those columns with
 // Complete.
-func FilesWithKnownColumns(files []string, formatName string, opts plan.ReadOptions, known []plan.Field) (*Table, error) {
+func FilesWithKnownColumns(files, truncated []string, formatName string, opts plan.ReadOptions, known []plan.Field) (*Table, error) {
 	if len(files) == 1 && len(known) > 0 && !slices.ContainsFunc(known, func(f plan.Field) bool { return f.Type == "" }) {
 		// If the short sample is not enough, fall back to the full sample, which also reports any error.
-		if t, err := readFile(files[0], formatName, opts, 0, shortSampleSize); err == nil && t.Sampled >= shortSampleMinRows && len(t.Fields) == len(known) {
+		if t, err := readFile(files[0], formatName, opts, 0, shortSampleSize, len(truncated) > 0); err == nil && t.Sampled >= shortSampleMinRows && len(t.Fields) == len(known) {
 			return t, nil
 		}
 	}
-	return Files(files, formatName, opts, 0)
+	return Samples(files, truncated, formatName, opts, 0)
 }

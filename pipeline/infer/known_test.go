@@ -24,7 +24,7 @@ func TestKnownTypesShortenTheSample(t *testing.T) {
 		if err := os.WriteFile(file, []byte("id,text\n"+strings.Repeat(row, 1<<20/len(row))), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got, err := FilesWithKnownColumns([]string{file}, "csv", plan.ReadOptions{}, []plan.Field{{Name: "id", Type: "int64"}, {Name: "text", Type: tc.textType}})
+		got, err := FilesWithKnownColumns([]string{file}, nil, "csv", plan.ReadOptions{}, []plan.Field{{Name: "id", Type: "int64"}, {Name: "text", Type: tc.textType}})
 		if err != nil || got.SampledAll != tc.wantSampledAll || len(got.Fields) != 2 {
 			t.Errorf("%s: table = %+v, %v; want 2 fields and SampledAll %t", name, got, err, tc.wantSampledAll)
 		}

@@ -12,24 +12,17 @@ import (
 // maxSampleSize leaves room for a header and a first record of the largest size.
 const maxSampleSize = format.MaxRecord + 1<<20
 
-// copySize is the size of a connector's sample, which ends before its file does.
-const copySize = SampleSize + 1
-
-// isLargestSample reports whether sampleText cannot supply more than head.
-func isLargestSample(head format.Head) bool {
-	return len(head.Data) == maxSampleSize || len(head.Data) == copySize
-}
-
 // sampleText calls infer with the first size bytes of a text, and with more for as long as it returns format.ErrShort.
-func sampleText(r io.Reader, size int, infer func(format.Head) (*Table, error)) (*Table, error) {
+// isTruncated is true if r ends before the text does. isLargest tells infer that it cannot get more.
+func sampleText(r io.Reader, size int, isTruncated bool, infer func(head format.Head, isLargest bool) (*Table, error)) (*Table, error) {
 	// Unlike Grow, make does not touch new pages, of which a small file needs few.
 	text := bytes.NewBuffer(make([]byte, 0, size+1+bytes.MinRead))
 	for ; ; size = min(4*size, maxSampleSize) {
 		if _, err := text.ReadFrom(io.LimitReader(r, int64(size+1-text.Len()))); err != nil {
 			return nil, err
 		}
-		head := format.Head{Data: text.Bytes()[:min(text.Len(), size)], Complete: text.Len() <= size && text.Len() != copySize}
-		t, err := infer(head)
+		head := format.Head{Data: text.Bytes()[:min(text.Len(), size)], Complete: text.Len() <= size && !isTruncated}
+		t, err := infer(head, size == maxSampleSize || text.Len() <= size)
 		switch {
 		case head.Complete || !errors.Is(err, format.ErrShort):
 			return t, err

@@ -42,7 +42,12 @@ func (t *Table) describesSame(o *Table) bool {
 // Each column has a type that can hold the values of all files. A column keeps its type if a later text file is text
 // only because its values are ambiguous, such as 01/02/2024. The run fails if they do not fit that type.
 func Files(files []string, formatName string, opts plan.ReadOptions, rows int) (*Table, error) {
-	inputs, closeAll, err := inputsOf(files, &opts)
+	return Samples(files, nil, formatName, opts, rows)
+}
+
+// Samples is like Files, for copies of which those in truncated end before their originals do.
+func Samples(files, truncated []string, formatName string, opts plan.ReadOptions, rows int) (*Table, error) {
+	inputs, closeAll, err := inputsOf(files, truncated, &opts)
 	if err != nil {
 		return nil, errors.Join(err, closeAll())
 	}
