@@ -49,7 +49,7 @@ func misfitOf(b *plan.Block, r *sdk.Reject) *misfit {
 		}
 	}
 	return &misfit{
-		fmt.Sprintf("a value in column %q does not fit the type that was inferred from a sample", r.Field),
+		fmt.Sprintf("a value in column %q does not fit the type that was inferred when the pipeline was compiled", r.Field),
 		fmt.Sprintf("declare a type on the source, as in types=[%q] or types=[%q]; rows that do not fit a declared type are rejected", r.Field+"=float64", r.Field+"=string"),
 	}
 }
