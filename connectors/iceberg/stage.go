@@ -256,7 +256,7 @@ func (c *client) commitStaged(ctx context.Context, p connector.Publication, rece
 		}
 	}
 	chunks, err := c.readChunks(ctx, receipts)
-	if isLost(err) { // An earlier call may have deleted them, after a commit that the catalog has not shown yet.
+	if connector.IsLost(err) { // An earlier call may have deleted them, after a commit that the catalog has not shown yet.
 		return false, c.confirmLoss(ctx, p, err)
 	} else if err != nil {
 		return false, err
@@ -289,11 +289,6 @@ func (c *client) commitStaged(ctx context.Context, p connector.Publication, rece
 		}
 		return d.finish(ctx)
 	})
-}
-
-func isLost(err error) bool {
-	e, ok := errors.AsType[*connector.Error](err)
-	return ok && e.Lost
 }
 
 // confirmLoss returns loss, unless the table turns out to have the publication.

@@ -227,7 +227,7 @@ func TestLostStagedFiles(t *testing.T) {
 				f.check(os.RemoveAll(path))
 			}
 			f.writer().write(items + "; 2 b")
-			if err := f.commitStaged("run", receipt); !isLost(err) {
+			if err := f.commitStaged("run", receipt); !connector.IsLost(err) {
 				t.Errorf("got the error %v, want one for lost files", err)
 			}
 			f.want("2 b")

@@ -45,6 +45,8 @@ type object struct {
 	etag     string
 	modified int64 // in Unix seconds
 	isOwn    bool  // the current publication has written it
+
+	publications string // see publishedKey
 }
 
 func (f *stagedFile) isPublished() bool { return f.current != nil && f.current.isOwn }
@@ -81,8 +83,12 @@ func (s *store) Commit(ctx context.Context, e connector.Endpoint, id string, rec
 	if err != nil {
 		return err
 	}
-	failure := p.publishAll(ctx, files)
-	if failure != nil && !isLost(failure) {
+	var uris []string
+	for _, f := range files {
+		uris = append(uris, f.uri)
+	}
+	failure := p.replacing(ctx, e.FileOwner, uris, func() error { return p.publishAll(ctx, files) })
+	if failure != nil && !connector.IsLost(failure) {
 		return failure
 	}
 	err = p.abortUploads(ctx)
@@ -92,11 +98,6 @@ func (s *store) Commit(ctx context.Context, e connector.Endpoint, id string, rec
 		return failure
 	}
 	return cmp.Or(failure, s3client.Explain(err, "abort the unused uploads of %s", e.URI))
-}
-
-func isLost(err error) bool {
-	e, ok := errors.AsType[*connector.Error](err)
-	return ok && e.Lost
 }
 
 func errLost(cause error, hint string) error {
@@ -149,7 +150,7 @@ func (p *publication) lookUp(ctx context.Context, key string) (*object, error) {
 		return nil, err
 	}
 	return &object{
-		etag: aws.ToString(head.ETag), modified: aws.ToTime(head.LastModified).Unix(),
+		etag: aws.ToString(head.ETag), modified: aws.ToTime(head.LastModified).Unix(), publications: head.Metadata[publishedKey],
 		isOwn: slices.Contains(strings.Fields(head.Metadata[publishedKey]), p.id),
 	}, nil
 }

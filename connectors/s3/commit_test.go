@@ -67,7 +67,7 @@ func behindProxy(t *testing.T, server *servers.S3, name string, intercept func(h
 
 func wantLost(t *testing.T, err, want error) {
 	t.Helper()
-	if !isLost(err) || !errors.Is(err, want) {
+	if !connector.IsLost(err) || !errors.Is(err, want) {
 		t.Errorf("Commit = %v, want a loss with %q", err, want)
 	}
 }

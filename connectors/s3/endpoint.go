@@ -76,7 +76,7 @@ func (s *store) Plan(e connector.Endpoint) (connector.Facts, error) {
 	if err != nil {
 		return connector.Facts{}, err
 	}
-	facts := connector.Facts{Hosts: hosts, Audience: p.Audience(), Once: e.Sink, Files: e.Sink, Options: p.Options(), Namespace: "s3://" + p.bucket, Name: p.key}
+	facts := connector.Facts{Hosts: hosts, Audience: p.Audience(), Once: e.Sink, Files: e.Sink, Replaces: e.Sink, Options: p.Options(), Namespace: "s3://" + p.bucket, Name: p.key}
 	if e.Sink {
 		facts.Staging = stagingAt(hosts[0])
 	}

@@ -90,12 +90,15 @@ func (p *publication) deleteOlder(ctx context.Context, sets []*fileSet) error {
 		keys = append(keys, s.older...)
 	}
 	return concurrently(ctx, len(keys), func(ctx context.Context, i int) error {
-		_, err := p.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &p.target.bucket, Key: &keys[i]})
-		if isGone(err) {
-			return nil
-		}
-		return explainReplacing(err, "delete the older file %s", keys[i])
+		return explainReplacing(p.remove(ctx, keys[i]), "delete the older file %s", keys[i])
 	})
+}
+
+func (p *publication) remove(ctx context.Context, key string) error {
+	if _, err := p.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &p.target.bucket, Key: &key}); !isGone(err) {
+		return err
+	}
+	return nil
 }
 
 // checkUnmixed fails if another client has changed the set during the commit.

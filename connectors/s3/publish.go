@@ -45,15 +45,23 @@ const (
 
 // Publish implements connector.Sink. An upload replaces its object atomically when it completes. If a publication
 // has several objects, a retry skips the ones that were already written.
-func (s *store) Publish(ctx context.Context, e connector.Endpoint, p connector.Publication) error {
-	c, endpoint, err := s.open(ctx, e)
+func (s *store) Publish(ctx context.Context, e connector.Endpoint, pub connector.Publication) error {
+	p, err := s.publication(ctx, e, pub.ID)
 	if err != nil {
 		return err
 	}
-	files, err := p.Files(e)
+	files, err := pub.Files(e)
 	if err != nil {
 		return err
 	}
+	var uris []string
+	for _, f := range files {
+		uris = append(uris, f.URI)
+	}
+	return p.replacing(ctx, e.FileOwner, uris, func() error { return p.uploadAll(ctx, files) })
+}
+
+func (p *publication) uploadAll(ctx context.Context, files []connector.File) error {
 	g, ctx := errgroup.WithContext(ctx)
 	slots := semaphore.NewWeighted(maxConcurrentUploads)
 	for _, f := range files {
@@ -66,10 +74,10 @@ func (s *store) Publish(ctx context.Context, e connector.Endpoint, p connector.P
 		}
 		g.Go(func() error {
 			defer slots.Release(weight)
-			target := endpoint
+			target := p.target
 			target.key = keyOf(f.URI)
-			u := upload{client: c, target: target, content: f}
-			return s3client.Explain(u.publish(ctx, p.ID), "write %s", f.URI)
+			u := upload{client: p.client, target: target, content: f}
+			return s3client.Explain(u.publish(ctx, p.id), "write %s", f.URI)
 		})
 	}
 	return g.Wait()

@@ -87,5 +87,5 @@ func (c *client) Plan(e connector.Endpoint) (connector.Facts, error) {
 	if err != nil {
 		return connector.Facts{}, err
 	}
-	return connector.Facts{Hosts: []string{p.server}, Once: e.Sink, Files: e.Sink, Namespace: "smb://" + host, Name: p.share + "/" + p.path}, nil
+	return connector.Facts{Hosts: []string{p.server}, Once: e.Sink, Files: e.Sink, Replaces: e.Sink, Namespace: "smb://" + host, Name: p.share + "/" + p.path}, nil
 }

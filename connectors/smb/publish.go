@@ -27,6 +27,7 @@ import (
 //	.runink/ID/RANDOM   the files that one publisher is still writing
 //	.runink/ID/ready    the same directory, renamed once all files are complete; files are moved into place from here
 //	.runink/ID.done     marks that all files have been moved
+//	.runink/.runink-files-OWNER   see package filelist
 //
 // A publisher that takes over from another therefore moves only the remaining files, and repeating a publication
 // changes nothing.
@@ -65,7 +66,7 @@ func (c *client) Publish(ctx context.Context, e connector.Endpoint, pub connecto
 		return err
 	}
 	files, err := pub.Files(e)
-	if err != nil || len(files) == 0 {
+	if err != nil {
 		return err
 	}
 	if err := checkDistinctNames(files); err != nil {
@@ -74,6 +75,9 @@ func (c *client) Publish(ctx context.Context, e connector.Endpoint, pub connecto
 	id := sha256.Sum256([]byte(pub.ID))
 	p := publication{client: c, endpoint: endpoint, auth: e.Auth, stateDir: path.Join(endpoint.commonDir(), stateDirName), files: files}
 	p.workDir = path.Join(p.stateDir, hex.EncodeToString(id[:8]))
+	if e.FileOwner != "" {
+		return explain(p.replace(ctx, e.FileOwner, pub.ID), "write %s", e.URI)
+	}
 	return explain(p.publish(ctx), "write %s", e.URI)
 }
 
@@ -92,6 +96,9 @@ func checkDistinctNames(files []connector.File) error {
 }
 
 func (p *publication) publish(ctx context.Context) error {
+	if len(p.files) == 0 {
+		return nil
+	}
 	if finished, err := p.exists(ctx, p.workDir+doneSuffix); finished || err != nil {
 		return err
 	}
@@ -231,19 +238,22 @@ func (p *publication) move(ctx context.Context, i int, f connector.File) error {
 	if parseErr != nil {
 		return parseErr
 	}
-	from := path.Join(p.workDir, readyDirName, strconv.Itoa(i))
+	return p.moveFile(ctx, path.Join(p.workDir, readyDirName, strconv.Itoa(i)), to.path)
+}
+
+func (p *publication) moveFile(ctx context.Context, from, to string) error {
 	return p.do(ctx, func(share *smb2.Share) error {
 		if _, err := share.Stat(from); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		if dir := path.Dir(to.path); dir != "." {
+		if dir := path.Dir(to); dir != "." {
 			if err := share.MkdirAll(dir, 0o755); err != nil {
 				return err
 			}
 		}
-		return share.Rename(from, to.path)
+		return share.Rename(from, to)
 	})
 }
 

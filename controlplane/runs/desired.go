@@ -2,6 +2,7 @@ package runs
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -219,6 +220,9 @@ func (s *session) addConnectorConfig(v barn.View, spec *model.Spec, sl *model.Sl
 		return nil
 	}
 	a.Publish = sl.Publish
+	if sl.OwnsFiles {
+		a.Params = withInputs(a.Params, spec.Inputs)
+	}
 	st, err := s.t.m.tables.State(v, spec.ID)
 	if err != nil {
 		return err
@@ -233,6 +237,16 @@ func (s *session) addConnectorConfig(v barn.View, spec *model.Spec, sl *model.Sl
 		a.Inputs = append(a.Inputs, &apiv1.InputFile{Block: p.Block, Digest: p.Digest, Size: p.Bytes, Rows: p.Rows})
 	}
 	return err
+}
+
+// withInputs adds plan.ParamInputs to a copy of params, so that runs with another --input keep each other's files.
+func withInputs(params map[string]string, inputs []model.Input) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, params)
+	for _, in := range inputs {
+		all[plan.ParamInputs] += in.URI + "\n"
+	}
+	return all
 }
 
 // partsToPublish returns the inputs of a sink's publisher, which has none before the commit. discards is true if they

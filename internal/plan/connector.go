@@ -27,6 +27,10 @@ type ConnectorInfo struct {
 	Retry *Retry `json:"retry,omitempty"`
 	// Staging is set for a sink that is written before the commit.
 	Staging *Staging `json:"staging,omitempty"`
+	// Replaces is connector.Facts.Replaces of a batch sink. It requires plan version 6, like FileOwner.
+	Replaces bool `json:"replaces,omitempty"`
+	// FileOwner identifies the pipeline of a sink that deletes its stale files. See Block.OwnedBy.
+	FileOwner string `json:"file_owner,omitempty"`
 }
 
 // ConnectorAudience returns ConnectorInfo.Audience, or "" if the block has no connector.

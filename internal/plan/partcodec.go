@@ -370,6 +370,10 @@ func (f *partCodec) connectorInfo(o *ConnectorInfo) {
 		codeOptional(f, &o.Staging, (*partCodec).staging)
 		f.str(&o.Audience)
 	}
+	if f.version >= 6 {
+		f.bool(&o.Replaces)
+		f.str(&o.FileOwner)
+	}
 }
 
 func (f *partCodec) staging(s *Staging) {

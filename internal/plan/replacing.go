@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -13,8 +14,40 @@ func (b *Block) Replaces() bool {
 	case b.Connector == nil:
 		return !b.Appends
 	}
-	mode, scheme := b.Connector.Options["mode"], Scheme(b.URI)
-	return mode == "replace" || mode == "overwrite" || scheme == "s3" || scheme == "smb"
+	mode := b.Connector.Options["mode"]
+	stagesFiles := b.IsStaged() && !b.IsStagedTable() // Plans before version 6 lack ConnectorInfo.Replaces.
+	return mode == "replace" || mode == "overwrite" || b.Connector.Replaces || stagesFiles
+}
+
+// ParamInputs is added to the parameters of a publisher whose sink has a FileOwner. It holds the URIs of the run's input files.
+const ParamInputs = "runink.inputs"
+
+// SetFileOwners sets ConnectorInfo.FileOwner. query is the text of a query, or "". Without @name, different pipelines
+// can have the same name, so their sources count too. The files of an incremental read never become stale, and get no owner.
+func (p *Plan) SetFileOwners(query string) {
+	if slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.Connector != nil && b.Connector.Resume }) {
+		return
+	}
+	var sources map[string]string
+	if !p.Named {
+		sources = p.Identity().Sources
+	}
+	for i := range p.Blocks {
+		if b := &p.Blocks[i]; b.Connector != nil && b.Connector.Replaces && (len(b.Files) > 0 || b.HasIndependentFiles()) {
+			b.Connector.FileOwner = shortDigest(fmt.Sprintf("%q", []any{p.Name, query, sources, b.URI}))
+		}
+	}
+}
+
+// OwnedBy returns a connector's sink for one run. Runs delete each other's stale files only if their details are equal.
+func (b *Block) OwnedBy(details ...any) *Block {
+	if b.Connector.FileOwner == "" {
+		return b
+	}
+	owned := *b
+	owned.Connector = new(*b.Connector)
+	owned.Connector.FileOwner = shortDigest(fmt.Sprintf("%s%q", b.Connector.FileOwner, details))
+	return &owned
 }
 
 // TargetParams returns the parameters that decide where an output's rows go, or which rows they replace.

@@ -26,6 +26,7 @@
 package compile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -255,6 +256,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 			return r, used, nil
 		}
 		p.CodeDigest = s.codeDigest(src)
+		p.SetFileOwners(cmp.Or(s.query, &Query{}).Text)
 		if p.Stream != nil {
 			p.Stream.DeclarationsDigest = s.declarationsDigest()
 		}

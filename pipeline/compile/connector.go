@@ -78,6 +78,7 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 	b.Connector = &plan.ConnectorInfo{
 		Options: facts.Options, Hosts: slices.Sorted(slices.Values(facts.Hosts)),
 		Audience: facts.Audience, ExactlyOnce: facts.Once, Namespace: facts.Namespace, Name: facts.Name,
+		Replaces: facts.Replaces && s.Stream == nil,
 	}
 	if hasSecretOption {
 		access.Parse(s.Graph, b)

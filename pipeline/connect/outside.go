@@ -82,6 +82,7 @@ func (o *Connectors) newClient(b *plan.Block, uri string, files ...*os.File) (*C
 
 func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
 	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: uri, Options: b.Connector.Options, Auth: o.Secrets[b.Auth()], Resume: b.Connector.Resume}
+	e.FileOwner = b.Connector.FileOwner
 	if e.Sink && len(b.In) > 0 {
 		e.Columns = SinkColumns(o.Plan.Schemas[b.In[0]].Fields)
 		declareRecordedShapes(e.Columns, b.FileOptions().Types)

@@ -164,6 +164,10 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 	if l.opt.RunSlice == nil { // A caller that repeats attempts must see the current files.
 		l.matched = matched
 	}
+	owner, err := l.fileOwner()
+	if err != nil {
+		return nil, err
+	}
 	l.makePipes()
 	for _, b := range l.plan.Blocks {
 		mode := os.FileMode(files.FileModeSink)
@@ -178,7 +182,7 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 			if err := l.opt.Connectors.Check(ctx, l.plan.Find(b.Name), paths[b.Name]); err != nil {
 				return nil, blockError(l.plan, &b, err)
 			}
-			l.sinks[b.Name] = newConnectorSink(l.opt.Connectors, l.plan, l.plan.Find(b.Name), paths[b.Name], l.opt.TempDir)
+			l.sinks[b.Name] = newConnectorSink(l.opt.Connectors, l.plan, l.plan.Find(b.Name).OwnedBy(owner), paths[b.Name], l.opt.TempDir)
 			continue
 		}
 		if b.ManagedTable() != "" {
@@ -190,7 +194,7 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 			continue
 		}
 		if len(b.Files) > 0 {
-			s, err := l.newPartitionedSink(&b, mode)
+			s, err := l.newPartitionedSink(&b, mode, owner)
 			if err != nil {
 				return nil, blockError(l.plan, &b, err)
 			}

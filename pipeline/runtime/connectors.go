@@ -186,9 +186,9 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 	if err != nil {
 		return nil, err
 	}
-	id := s.publicationID(b)
+	id, owned := s.publicationID(b), b.OwnedBy(s.spec.Herd, s.spec.Params)
 	for deadline := time.Now().Add(s.spec.TimeScale.Apply(publishTimeout)); ; {
-		refused, err := o.Publish(ctx, b, uri, id, parts)
+		refused, err := o.Publish(ctx, owned, uri, id, parts)
 		if err == nil && s.spec.Abort {
 			err = s.discardUnused(ctx, o, b, uri)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	goruntime "runtime"
@@ -206,7 +207,9 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 		return nil, err
 	}
 	s.plan = s.plan.Scaled(s.spec.Copies)
-	params, err := engine.Resolve(s.plan, s.spec.Params)
+	declared := maps.Clone(s.spec.Params)
+	delete(declared, plan.ParamInputs)
+	params, err := engine.Resolve(s.plan, declared)
 	if err != nil {
 		return nil, err
 	}

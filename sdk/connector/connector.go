@@ -18,6 +18,7 @@ package connector
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -148,6 +149,9 @@ type Endpoint struct {
 	Range *TimeRange `json:"range,omitempty"`
 	// Params holds the pipeline's parameters that the options of a source name as ${name}. See Facts.BindsParams.
 	Params []Param `json:"params,omitempty"`
+	// FileOwner is a digest of the pipeline, its parameters and its inputs, for a partitioned batch sink with
+	// Facts.Replaces. If it is set, a publication deletes the files of the same FileOwner that it does not write again.
+	FileOwner string `json:"file_owner,omitempty"`
 }
 
 // Param is a parameter of a pipeline.
@@ -247,6 +251,8 @@ type Facts struct {
 	// Files is true if a sink's URI may reference columns, as in s3://shop/date={day}/orders.csv. The connector then
 	// writes the files that Publication.Files returns.
 	Files bool `json:"files,omitempty"`
+	// Replaces is true if a batch sink writes files that take the place of earlier ones. See Endpoint.FileOwner.
+	Replaces bool `json:"replaces,omitempty"`
 	// Staging is set by a Stager for a sink that it can stage. It is ignored if Refuses is true.
 	Staging *Staging `json:"staging,omitempty"`
 	// Gathers is true if each publication of a streaming sink is costly. Several checkpoints are then published
@@ -422,6 +428,12 @@ func (e *Error) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
+
+// IsLost reports whether err is an Error with Lost.
+func IsLost(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Lost
+}
 
 // Invalid returns a permanent error with a hint.
 func Invalid(hint, format string, args ...any) *Error {

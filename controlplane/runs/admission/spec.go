@@ -160,7 +160,8 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.Slice) error {
 	if sl.Publish {
 		spec.Publish, spec.Sinks = sl.Blocks[0], nil
-		spec.DeadLetter = p.Find(sl.Blocks[0]).DLQ
+		sink := p.Find(sl.Blocks[0])
+		spec.DeadLetter, spec.OwnsFiles = sink.DLQ, sink.Connector != nil && sink.Connector.FileOwner != ""
 	}
 	if sl.List {
 		spec.List, spec.Sinks = sl.Blocks[0], sl.Blocks

@@ -130,6 +130,8 @@ type SliceSpec struct {
 	// Publish is the sink whose output this slice publishes after the commit. The slice also runs once before the
 	// commit, to check that the external system would accept rows.
 	Publish string `json:"publish,omitempty"`
+	// OwnsFiles is true if that sink has a plan.ConnectorInfo.FileOwner. It requires state version 6.
+	OwnsFiles bool `json:"owns_files,omitempty"`
 	// DeadLetter is the dead-letter block for rows that the external system refuses during publishing.
 	DeadLetter string `json:"letters,omitempty"`
 	// List is the source whose contents this slice lists. Listed holds the sources that this slice reads after

@@ -190,6 +190,22 @@ func TestTasksWriteToS3(t *testing.T) {
 	lastFile := func(object string) bool {
 		return strings.HasSuffix(object, fmt.Sprintf("/events/%02d.csv.gz", eventFiles-1))
 	}
+	subtest("stale files", func(t *testing.T) {
+		file := l.write("load.dsl", "@affinity(label=\"worker=true\")\nFeature: Load\n\n"+`@source("file://in.csv", name="in", on_error=fail)`+"\n\n"+
+			`@sink("s3://lake/stale/{k}.csv", endpoint="`+l.endpoint+`", on_error=fail) @secret("store", as="auth")`+"\n")
+		load := func(rows, want string, flags ...string) {
+			l.write("in.csv", "k,n\n"+rows)
+			l.awaitEnd(ctx, strings.TrimSpace(l.mustRun(append([]string{"run", file, "--herd", "sales"}, flags...)...)), "succeeded")
+			names, err := fs.Glob(os.DirFS(l.store.File("s3://lake/stale")), "*.csv")
+			if got := strings.Join(names, " "); err != nil || got != want {
+				t.Errorf("the files are %q, %v; want %q", got, err, want)
+			}
+		}
+		load("DE,1\nFR,2\n", "DE.csv FR.csv")
+		load("DE,1\n", "DE.csv FR.csv US.csv", "--input", "in="+l.write("other.csv", "k,n\nUS,1\n"))
+		load("DE,1\n", "DE.csv US.csv")
+		load("", "US.csv")
+	})
 	subtest("a small run", func(t *testing.T) {
 		id := l.submit("small/events.parquet", "", "32Mi")
 		run := l.awaitEnd(ctx, id, "succeeded")
