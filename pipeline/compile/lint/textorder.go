@@ -102,7 +102,7 @@ func (c *comparisonCheck) doubtsAboutMember(n *expr.Node) []*trackedText {
 	case c.isQuotedNumber(n):
 		d.cause, d.content = "its values are numbers in quotes", otherValues
 		if c.isSQL() {
-			d.subject, d.hint = "a member", `cast the member to a number; types=["COLUMN=json"] on the source confirms that it is text`
+			d.subject, d.hint = "a member", `cast the member to a number, or write x->>'name' to use its text`
 			return doubtful(nil, "", d)
 		}
 	case c.isSQL() || !n.IsJSONMember():
