@@ -500,7 +500,7 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 		s.Counts = make(map[string]*apiv1.BlockCount, len(counts))
 		for b, c := range counts {
 			s.Counts[b] = &apiv1.BlockCount{
-				In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.TopReason, WhyRows: c.TopReasonRows, Measures: c.Measures,
+				In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.TopReason, WhyRows: c.TopReasonRows, Measures: c.Measures, FirstRows: c.FirstRows,
 				BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled, Snapshot: c.Snapshot,
 			}
 		}
@@ -518,10 +518,14 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 	if len(t.gpus) > 0 {
 		s.Exit.Usage.Gpus = t.a.gpuMonitor.Usage(t.id)
 	}
+	var parts []slicechan.Part
 	if s.Exit.Reason == workload.ExitSuccess {
-		for _, p := range t.rec.Done.Parts {
-			s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes, Held: p.Held})
-		}
+		parts = t.rec.Done.Parts
+	} else if t.rec.Fail != nil && t.rec.Done == nil && t.rec.Stored {
+		parts = t.rec.Fail.DeadLetters
+	}
+	for _, p := range parts {
+		s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes, Held: p.Held})
 	}
 	return s
 }

@@ -21,11 +21,17 @@ import (
 
 // storeOutputs verifies each output part of a successful slice against the slice's report, and uploads the part to a
 // majority of the control nodes or to the S3 store. The exit must not be reported before the uploads finish, because
-// a commit may only reference parts that exist. The outputs of a failed or dropped slice are discarded.
+// a commit may only reference parts that exist. The outputs of a failed or dropped slice are discarded, except for its dead letters.
 func (t *attempt) storeOutputs(ctx context.Context, assignment *apiv1.SliceAssignment) error {
 	t.mu.Lock()
-	done, exit, stored, dropped := t.rec.Done, t.rec.Exit, t.rec.Stored, t.rec.Dropped
+	done, fail, exit, stored, dropped := t.rec.Done, t.rec.Fail, t.rec.Exit, t.rec.Stored, t.rec.Dropped
 	t.mu.Unlock()
+	if !stored && done == nil && fail != nil && len(fail.DeadLetters) > 0 {
+		if err := t.storeDeadLetters(assignment, fail.DeadLetters); err != nil { // The slice's own error must be reported.
+			t.log.Warn("failed to store the rows that the failed slice has rejected", "err", err)
+		}
+		return t.a.runCtx.Err()
+	}
 	if stored || dropped != "" || done == nil || done.Resize != nil || exit.Reason != keeper.ReasonExited || exit.Code != 0 {
 		return nil
 	}
@@ -61,6 +67,26 @@ func (t *attempt) storeOutputs(ctx context.Context, assignment *apiv1.SliceAssig
 		t.log.Warn("failed to save attempt record; keeping staging files until the leader has recorded the exit", "err", err)
 	}
 	return nil
+}
+
+// deadLetterTimeout is how long the upload of dead letters may delay the report of a failure.
+const deadLetterTimeout = 2 * time.Minute
+
+// storeDeadLetters uploads the rejected rows of a failed slice. Dropping the attempt does not cancel it, because the
+// leader stops the whole region as soon as a neighbouring slice reports the failure.
+func (t *attempt) storeDeadLetters(assignment *apiv1.SliceAssignment, parts []slicechan.Part) error {
+	ctx, cancel := context.WithTimeout(t.a.runCtx, deadLetterTimeout)
+	defer cancel()
+	for _, p := range parts {
+		output := slices.Index(assignment.Outputs, p.Block)
+		if output < 0 {
+			return errs.E(errs.Corrupt, "store outputs", "the slice has no output %q", p.Block)
+		}
+		if err := t.upload(ctx, assignment.Herd, output, p); err != nil {
+			return err
+		}
+	}
+	return t.Update(func(r *workload.Record) { r.Stored = true })
 }
 
 // removeStaging removes the staging files of the slice's outputs, which are no longer needed. It keeps them if

@@ -170,6 +170,11 @@ func printQuality(w io.Writer, results []*v1.QualityResult) {
 		}
 		row(w, r.Name, r.Block, verdict, quality.FormatAmount(r.Value, r.Unit), quality.FormatExpected(r.Operator, r.Limits, r.Unit), r.Place)
 	}
+	for _, r := range results {
+		if r.FirstRows != "" {
+			row(w, "First rows that break "+r.Name+": "+r.FirstRows)
+		}
+	}
 }
 
 func printOutputs(w io.Writer, r *v1.Run) {

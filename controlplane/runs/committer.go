@@ -19,7 +19,6 @@ import (
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
-	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -118,7 +117,7 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 		err = m.checkRejections(ctx, v, spec)
 	}
 	if errors.Is(err, errs.Invalid) {
-		return m.failWithDeadLetters(ctx, v, spec, &cmd, err)
+		return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, lifecycle.Failure{Run: run, Reason: err.Error(), Hint: errs.HintOf(err), Quality: cmd.Quality}, nil)
 	} else if err != nil {
 		return err
 	}
@@ -190,23 +189,6 @@ func (m *Manager) checkRejections(ctx context.Context, r barn.Reader, spec *mode
 		return err
 	}
 	return quality.CheckRejections(p, totals, func(b *plan.Block) bool { return b.Connector != nil || b.ManagedTable() != "" })
-}
-
-// failWithDeadLetters fails a run whose slices have all succeeded. Its rejected rows usually explain why, so they stay.
-func (m *Manager) failWithDeadLetters(ctx context.Context, v barn.View, spec *model.Spec, cmd *lifecycle.Manifest, cause error) error {
-	failure := lifecycle.Failure{Run: spec.ID, Reason: cause.Error(), Hint: errs.HintOf(cause), Quality: cmd.Quality}
-	for _, p := range cmd.Parts {
-		isDeadLetters := slices.ContainsFunc(spec.Sinks, func(s model.Sink) bool { return s.Block == p.Block && s.Rejected })
-		if !isDeadLetters || p.Rows == 0 || !v.Has(feature.FailedDeadLetters) {
-			continue
-		}
-		if err := m.cfg.Blobs.EnsureDurable(ctx, p.Digest); err == nil {
-			failure.DeadLetters = append(failure.DeadLetters, p)
-		} else if !errors.Is(err, errs.NotFound) { // A lost part must not keep the run from ending.
-			return errs.Wrap("keep rejected rows", err)
-		}
-	}
-	return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, failure, nil)
 }
 
 func (m *Manager) lineage(ctx context.Context, r barn.Reader, spec *model.Spec, cmd *lifecycle.Manifest) (json.RawMessage, error) {

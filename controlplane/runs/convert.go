@@ -42,7 +42,7 @@ func toTime(t time.Time) *timestamppb.Timestamp {
 }
 
 // fromStatus converts an agent's slice status to a SliceReport.
-func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
+func fromStatus(s *apiv1.SliceStatus, withFirstRows bool) lifecycle.SliceReport {
 	r := lifecycle.SliceReport{
 		Run: s.Run, Slice: s.Slice, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
 		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent,
@@ -66,6 +66,9 @@ func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
 		}
 		n := model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures, Snapshot: c.Snapshot}
 		n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
+		if withFirstRows {
+			n.FirstRows = c.FirstRows
+		}
 		r.Counts[b] = n
 	}
 	for _, p := range s.Parts {

@@ -31,7 +31,7 @@ func (m *Manager) evaluateQuality(ctx context.Context, r barn.Reader, spec *mode
 			if c.Snapshot != "" {
 				continue // A listing measures no rows.
 			}
-			counts[block] = append(counts[block], quality.Count{In: c.In, Out: c.Out, Measures: c.Measures})
+			counts[block] = append(counts[block], quality.Count{In: c.In, Out: c.Out, Measures: c.Measures, FirstRows: c.FirstRows})
 		}
 	}
 	history, err := lifecycle.HistoryOf(r, spec)
@@ -51,7 +51,7 @@ func QualityOf(results []quality.Result) []*apiv1.QualityResult {
 	for _, r := range results {
 		out = append(out, &apiv1.QualityResult{
 			Block: r.Block, Name: r.Name, Metric: r.Metric, Columns: r.Columns, Severity: r.Severity, Passed: r.Passed,
-			Value: r.Value, Unit: r.Unit, Operator: r.Operator, Limits: r.Limits, Rows: r.Rows, Place: r.Place,
+			Value: r.Value, Unit: r.Unit, Operator: r.Operator, Limits: r.Limits, Rows: r.Rows, Place: r.Place, FirstRows: r.FirstRows,
 		})
 	}
 	return out

@@ -98,7 +98,7 @@ func (m *Manager) addScaling(v barn.View, spec *model.Spec, st *model.State, out
 			tasks = s.Tasks
 		default:
 			if status := m.progressOf(s.Node, lifecycle.AttemptKey{Run: spec.ID, Slice: s.Name, Epoch: s.Epoch}); status != nil {
-				tasks, s.Counts = status.Tasks, fromStatus(status).Counts
+				tasks, s.Counts = status.Tasks, fromStatus(status, false).Counts
 				out.Counts, out.Scaling.WantedWorkers = toCounts(sumCounts(all)), tasks.GetWant()*int32(len(spec.Scaling.Slices)-len(tasks.GetIdle()))
 				if s.Region < len(out.Regions) { // Explain lists no regions
 					own := out.Regions[s.Region].Slices

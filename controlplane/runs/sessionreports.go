@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // slicesPerEntry and bytesPerEntry keep a status entry well below barn.MaxEntry. The size of one slice's report is
@@ -115,7 +116,7 @@ func (s *session) record(ctx context.Context, all map[lifecycle.AttemptKey]*apiv
 		} else if kept {
 			continue
 		}
-		r := fromStatus(st)
+		r := fromStatus(st, v.Has(feature.FirstBrokenRows))
 		if spec, ok, err := s.t.m.tables.Specs.Get(v, model.SpecPrefix+st.Run); err != nil {
 			return err
 		} else if ok && spec.Trace != nil {

@@ -67,7 +67,8 @@ const (
 const (
 	BackfillRequests  Feature = 6 // a partition records a backfill apart from its other reasons to run, and a change of input files
 	CheckpointPlans   Feature = 6 // a checkpoint references the bundle that wrote it
-	FailedDeadLetters Feature = 6 // a run that fails at its commit keeps its rejected rows
+	FailedDeadLetters Feature = 6 // a failed run keeps its rejected rows
+	FirstBrokenRows   Feature = 6 // the result of a quality rule names the first rows that break it
 	JobIDsByTime      Feature = 6 // the job IDs that a recovery skips grow with the age of its state
 	LostStaging       Feature = 6 // a run fails if the staged output of a sink is gone
 	PlanVersion6      Feature = 6 // every control node can read such a plan

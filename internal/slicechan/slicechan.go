@@ -198,11 +198,12 @@ type TLS struct {
 type Count struct {
 	In            int64            `json:"in"`
 	Out           int64            `json:"out"`
-	Rejected      map[string]int64 `json:"rejected,omitempty"` // by kind: decode, contract, step, unmatched, encode, refused
-	Bytes         int64            `json:"bytes,omitempty"`    // read by a source or written by a sink
-	TopReason     string           `json:"why,omitempty"`      // most frequent rejection reason
-	TopReasonRows int64            `json:"why_rows,omitempty"` // rows rejected for that reason
-	Measures      []int64          `json:"measures,omitempty"` // one per quality rule of the block; see quality.Count
+	Rejected      map[string]int64 `json:"rejected,omitempty"`   // by kind: decode, contract, step, unmatched, encode, refused
+	Bytes         int64            `json:"bytes,omitempty"`      // read by a source or written by a sink
+	TopReason     string           `json:"why,omitempty"`        // most frequent rejection reason
+	TopReasonRows int64            `json:"why_rows,omitempty"`   // rows rejected for that reason
+	Measures      []int64          `json:"measures,omitempty"`   // one per quality rule of the block; see quality.Count
+	FirstRows     []string         `json:"first_rows,omitempty"` // see quality.Count
 
 	BusyMicros int64 `json:"busy,omitempty"`    // summed over all workers
 	Memory     int64 `json:"memory,omitempty"`  // peak bytes of rows held in memory
@@ -247,6 +248,8 @@ type Fail struct {
 	Block   string `json:"block,omitempty"`
 	Message string `json:"message"`
 	Hint    string `json:"hint,omitempty"`
+	// DeadLetters holds the rows that the slice has rejected until then.
+	DeadLetters []Part `json:"dead_letters,omitempty"`
 }
 
 // IsPeerFailure reports whether a failure of this kind usually means that the slice at the other end of an edge has

@@ -32,7 +32,7 @@ func TestGuessesCostNoRow(t *testing.T) {
 	count := sqlStep("SELECT sum(s.n) AS n FROM src")
 	long, date := parquet.Int(64), parquet.Date()
 	for name, c := range map[string]struct{ suffix, sampled, late, keys, step, want string }{
-		"a fraction":          {"csv", "a\n1\n", "a\n2\n2.5\n", "", "", `2.csv at byte 4: a value in column "a" ` + misfit},
+		"a fraction":          {"csv", "a\n1\n", "a\n2\n2.5\n", "", "", `2.csv at line 3 (byte 4): a value in column "a" ` + misfit},
 		"skipped rows":        {"csv", "a\n1\n", "a\nx\n", ", on_error=skip", "", misfit},
 		"a reject limit":      {"csv", "a\n1\n", "a\nx\n", ", max_rejected=5", "", misfit},
 		"JSON":                {"jsonl", `{"a":1}`, `{"a":[1]}`, "", "", misfit},

@@ -356,7 +356,7 @@ func (c *channelReader) attachOrigins(cw *channelWorker, encoded []byte) error {
 		cw.label = append(cw.label[:0], encoded...)
 	}
 	n := len(cw.rows.Cols) - originColumns
-	cw.origins.Attach(cw.rows.Cols[n].N, cw.rows.Cols[n+1])
+	cw.origins.Attach(cw.rows.Cols[n], cw.rows.Cols[n+1])
 	cw.rows.Cols = cw.rows.Cols[:n]
 	return nil
 }

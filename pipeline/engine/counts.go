@@ -22,6 +22,8 @@ type Count struct {
 	WhyRows int64
 	// Measures holds the measurements of the block's quality rules in one slice (quality.Count). Merge drops them.
 	Measures []int64 `json:",omitempty"`
+	// FirstRows is quality.Count.FirstRows. Merge drops it too.
+	FirstRows []string `json:",omitempty"`
 }
 
 // CountOf converts a count from the form in which checkpoints store it.
@@ -57,7 +59,8 @@ type countDelta struct {
 	in, out, bytes int64
 	busy           time.Duration
 	rejected       [len(rejectKinds)]int64
-	measures       []int64 // by quality rule; nil before the first row
+	measures       []int64             // by quality rule; nil before the first row
+	broken         map[int][]BrokenRow // by quality rule
 }
 
 // counters holds the totals of all blocks. A chunk is added when it is committed, so the totals include only output
@@ -96,6 +99,9 @@ func (c *counters) add(ds []countDelta, reasons map[rejectReason]int64, began ti
 		}
 		if d.measures != nil && s.measures == nil {
 			s.measures = make([]int64, len(d.measures))
+		}
+		for rule, rows := range d.broken {
+			s.addBroken(rule, rows...)
 		}
 		for k, n := range d.measures {
 			s.measures[k] = quality.Add(&c.rules[i][k], s.measures[k], n)
@@ -159,7 +165,7 @@ func (c *counters) get(b *block) Count {
 // count returns the count of block i without the rejection reason. The caller must hold mu.
 func (c *counters) count(i int) Count {
 	s := &c.sums[i]
-	n := Count{In: s.in, Out: s.out, Bytes: s.bytes}
+	n := Count{In: s.in, Out: s.out, Bytes: s.bytes, FirstRows: s.firstRows()}
 	if rules := len(c.rules[i]); rules > 0 {
 		n.Measures = make([]int64, rules)
 		copy(n.Measures, s.measures)
@@ -186,7 +192,7 @@ func (c Count) withReason(reason string, rows int64) Count {
 
 // Merge adds the same block's counts from another slice.
 func (c Count) Merge(o Count) Count {
-	c.Measures = nil
+	c.Measures, c.FirstRows = nil, nil
 	c.In += o.In
 	c.Out += o.Out
 	c.Bytes += o.Bytes

@@ -226,7 +226,7 @@ func (d *Division) Add(res *TaskResult) {
 	r := d.run
 	deltas, reasons := make([]countDelta, len(r.g.blocks)), map[rejectReason]int64{}
 	for _, x := range res.Blocks {
-		deltas[x.Block] = countDelta{in: x.In, out: x.Out, bytes: x.Bytes, busy: x.Busy, measures: x.Measures}
+		deltas[x.Block] = countDelta{in: x.In, out: x.Out, bytes: x.Bytes, busy: x.Busy, measures: x.Measures, broken: x.Broken}
 		copy(deltas[x.Block].rejected[:], x.Rejected)
 		d.tallies[x.Block] += x.Tally
 		if account := r.g.blocks[x.Block].account; account != nil {

@@ -27,6 +27,7 @@ type block struct {
 	level         int
 	earlierCounts Count // for a refreshed table, the counts before the latest reload
 	activity      activity
+	duplicates    duplicateSearch
 
 	// Set for a step that holds rows.
 	holder  operator.Holder

@@ -15,8 +15,26 @@ func (in *blockInstance) newMeasure(rule int) measureFunc {
 	b := in.b
 	if b.QualityConditions[rule] != nil { // count the rows for which the condition is false or cannot be evaluated
 		holds := in.compiler().Test(b.QualityConditions[rule])
+		unnamed := maxBrokenRows // The worker's later rows cannot be among the first.
 		return func(rows *vector.Batch) int64 {
-			return int64(rows.Len - len(in.scope.ValidRows(holds(&in.scope, in.scope.Begin(rows)))))
+			valid := in.scope.ValidRows(holds(&in.scope, in.scope.Begin(rows)))
+			if unnamed > 0 && len(valid) < rows.Len {
+				for _, row := range vector.Without(nil, vector.Rows(rows.Len), valid) {
+					in.nameRow(rule, positionOf(rows.From, rows.Origin(int(row)).Offset))
+				}
+				unnamed -= rows.Len - len(valid)
+			}
+			return int64(rows.Len - len(valid))
+		}
+	}
+	if b.Quality[rule].Metric == plan.MetricDuplicate && in.w.r.stream == nil {
+		var columns []int
+		for _, name := range b.Quality[rule].Columns {
+			columns = append(columns, plan.FieldIndex(b.Fields, name))
+		}
+		return func(rows *vector.Batch) int64 {
+			in.nameDuplicates(rule, columns, rows)
+			return 0 // Another step counts them.
 		}
 	}
 	if b.Quality[rule].Metric == plan.MetricValue {

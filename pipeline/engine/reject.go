@@ -54,7 +54,7 @@ func (in *blockInstance) reject(from *vector.Origins, r *sdk.Reject) error {
 
 // failOn returns the error for a row that must not be left out, unless a later change may still delete the row.
 func (w *worker) failOn(b *block, from *vector.Origins, r *sdk.Reject) (err error) {
-	failure := w.r.blockError(b, w.r.rejectError(b, from.Source, r, !w.r.job.RedactErrors || w.errorIsSafeToShow(b, r)))
+	failure := w.r.blockError(b, w.r.rejectError(b, from, r, !w.r.job.RedactErrors || w.errorIsSafeToShow(b, r)))
 	if w.r.stream == nil {
 		return failure
 	}
@@ -135,7 +135,7 @@ func (w *worker) deadLetter(b *block, to []*edge, from *vector.Origins, r *sdk.R
 			return err
 		}
 	}
-	row := w.r.newDeadLetter(b.Name, from.Source, r, w.original)
+	row := w.r.newDeadLetter(b.Name, positionOf(from, r.Origin.Offset), r, w.original)
 	var sealer *seal.RowSealer
 	if w.r.job.Seal != nil {
 		if sealer, err = w.r.job.Seal(); err != nil {
@@ -196,7 +196,7 @@ func (w *worker) errorIsSafeToShow(b *block, r *sdk.Reject) bool {
 
 // rejectError returns the error that fails a run when a block with on_error=fail rejects a row. Unless showDetails
 // is set, the error contains no row data, because everyone who can view the run can read its failure reason.
-func (r *Run) rejectError(by *block, source string, rej *sdk.Reject, showDetails bool) error {
+func (r *Run) rejectError(by *block, from *vector.Origins, rej *sdk.Reject, showDetails bool) error {
 	reason := rej.Kind
 	for _, s := range []string{rej.Rule, rej.Field} {
 		if s != "" {
@@ -221,12 +221,7 @@ func (r *Run) rejectError(by *block, source string, rej *sdk.Reject, showDetails
 		err = errs.E(errs.Invalid, op, "%s: %s", reason, failure)
 	}
 	if rej.Origin.Offset >= 0 {
-		unit := "byte"
-		if b := r.job.Plan.Find(source); b != nil && r.job.Program.columnar(b.Format) != nil {
-			unit = "row"
-		}
-		file, at := r.names.Find(source, rej.Origin.Offset)
-		err = err.At(fmt.Sprintf("%s at %s %d", cmp.Or(file, source), unit, at))
+		err = err.At(r.placeOf(positionOf(from, rej.Origin.Offset)))
 	}
 	if rej.Err != nil && !showDetails && m == nil {
 		return err.WithHint("the details quote the row, so they are not shown here, but a dead letter would store them sealed with the row: %s", remedy)
@@ -234,12 +229,27 @@ func (r *Run) rejectError(by *block, source string, rej *sdk.Reject, showDetails
 	return err.WithHint("%s", remedy)
 }
 
+// placeOf describes the position of a row for a message.
+func (r *Run) placeOf(p rowPosition) string {
+	file, offset := r.names.Find(p.source, p.offset)
+	name := cmp.Or(file, p.source)
+	switch b := r.job.Plan.Find(p.source); {
+	case b != nil && r.job.Program.columnar(b.Format) != nil:
+		return fmt.Sprintf("%s at row %d", name, offset)
+	case p.line == 0:
+		return fmt.Sprintf("%s at byte %d", name, offset)
+	case b != nil && b.FileOptions().SourceFormat == "xlsx":
+		return fmt.Sprintf("%s at row %d", name, p.line)
+	}
+	return fmt.Sprintf("%s at line %d (byte %d)", name, p.line, offset)
+}
+
 // newDeadLetter returns the dead letter record for a rejected row.
-func (r *Run) newDeadLetter(block, source string, rej *sdk.Reject, original []byte) deadletter.Row {
-	file, offset := r.names.Find(source, rej.Origin.Offset)
-	fileLayout, _ := r.layouts.Find(source, rej.Origin.Offset)
+func (r *Run) newDeadLetter(block string, p rowPosition, rej *sdk.Reject, original []byte) deadletter.Row {
+	file, offset := r.names.Find(p.source, p.offset)
+	fileLayout, _ := r.layouts.Find(p.source, p.offset)
 	return deadletter.Row{
-		Kind: rej.Kind, Rule: rej.Rule, Field: rej.Field, Step: block, Source: source, File: file, Offset: max(offset, -1),
+		Kind: rej.Kind, Rule: rej.Rule, Field: rej.Field, Step: block, Source: p.source, File: file, Offset: max(offset, -1), Line: p.line,
 		Err: rej.Err, Original: original, Layout: fileLayout.Layout,
 	}
 }

@@ -23,15 +23,16 @@ import (
 // The alternative, a channel with a dedicated committer goroutine, was rejected because it would add two context
 // switches per chunk and a second owner of errors.
 type reorderBuffer struct {
-	mu         sync.Mutex
-	cond       *sync.Cond
-	ring       []*chunkResult // indexed by sequence number modulo the length
-	next       uint64         // lowest uncommitted sequence number
-	issued     uint64
-	committing bool
-	slowStart  bool  // the window starts at one chunk and grows, because the first chunks may be enough
-	err        error // error of the lowest failed sequence number
-	commit     func(*chunkResult) error
+	mu          sync.Mutex
+	cond        *sync.Cond
+	ring        []*chunkResult // indexed by sequence number modulo the length
+	next        uint64         // lowest uncommitted sequence number
+	issued      uint64
+	committing  bool
+	slowStart   bool         // the window starts at one chunk and grows, because the first chunks may be enough
+	err         error        // error of the lowest failed sequence number
+	failedChunk *chunkResult // the result that had err; nil if committing has failed
+	commit      func(*chunkResult) error
 }
 
 func newReorderBuffer(window int, commit func(*chunkResult) error) *reorderBuffer {
@@ -84,7 +85,9 @@ func (o *reorderBuffer) submit(r *chunkResult) {
 		}
 		o.ring[at] = nil
 		err := r.err
-		if err == nil {
+		if err != nil {
+			o.failedChunk = r
+		} else {
 			o.mu.Unlock()
 			err = o.commit(r)
 			o.mu.Lock()

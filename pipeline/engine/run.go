@@ -322,7 +322,7 @@ func (r *Run) makeEdgeExit(e *edge) (exit, error) {
 func (r *Run) Counts() map[string]Count { return r.counts.snapshot() }
 
 // Run runs the slice to completion. It returns after every goroutine that it started has exited. If it fails or ctx
-// is cancelled, the outputs must be discarded.
+// is cancelled, the outputs must be discarded, except for DeadLetters.
 func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 	parallel.Main().Enter()
 	defer parallel.Main().Leave()

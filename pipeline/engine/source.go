@@ -68,7 +68,7 @@ func (w *worker) loadText(b *block, c *files.Chunk, seq uint64) error {
 		in.decoder, in.decoderOwner = c.Text.NewDecoder(), c.Text
 	}
 	dec, d := in.decoder, w.delta(b)
-	dec.Origins.Source, dec.Origins.Seq = b.Name, seq
+	dec.Origins.Source, dec.Origins.Seq, dec.Origins.Lines = b.Name, seq, c.LineAt
 	copier := verbatimCopier{sink: b.verbatimSink, match: c.Text.Verbatim()}
 	for data, base := c.Records(), c.Base; len(data) > 0 && !w.hasEnough(); {
 		n, err := copier.next(w, b, data)
@@ -185,7 +185,7 @@ func (in *blockInstance) recoverFetch(base int64, err *error) {
 		*err = v.Err
 		if late, ok := errors.AsType[*format.LateReject](v.Err); ok {
 			late.Reject.Origin.Offset += base
-			*err = in.w.r.rejectError(in.b, in.b.Name, &late.Reject, !in.w.r.job.RedactErrors)
+			*err = in.w.r.rejectError(in.b, &in.origins, &late.Reject, !in.w.r.job.RedactErrors)
 		}
 	default:
 		panic(v)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
 	"github.com/runink/runink/pipeline/engine/streaming"
@@ -203,6 +204,9 @@ func (r *Run) runStage(ctx context.Context, t *stage, src chunkReader) (err erro
 		err = nil
 	}
 	r.finalizePanic(err)
+	if ord.failedChunk != nil && r.stream == nil {
+		err = errs.Join(err, r.keepFailedChunk(ctx, ord.failedChunk))
+	}
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}

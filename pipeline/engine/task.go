@@ -192,12 +192,13 @@ type TaskResult struct {
 // BlockResult is what one task adds to the counts and the usage of a block.
 type BlockResult struct {
 	Block           int
-	In, Out, Bytes  int64         `json:",omitempty"`
-	Busy            time.Duration `json:",omitempty"`
-	Rejected        []int64       `json:",omitempty"`
-	Measures        []int64       `json:",omitempty"`
-	Memory, Spilled int64         `json:",omitempty"`
-	Tally           int64         `json:",omitempty"`
+	In, Out, Bytes  int64               `json:",omitempty"`
+	Busy            time.Duration       `json:",omitempty"`
+	Rejected        []int64             `json:",omitempty"`
+	Measures        []int64             `json:",omitempty"`
+	Broken          map[int][]BrokenRow `json:",omitempty"`
+	Memory, Spilled int64               `json:",omitempty"`
+	Tally           int64               `json:",omitempty"`
 }
 
 // ReasonResult is the number of rows that a block rejected for one reason.
@@ -228,6 +229,8 @@ type taskRun struct {
 //
 // If job.Workers is 1, every attempt of a task writes the same rows, provided that its Go steps are deterministic.
 // With more workers, the row positions in ChannelState may differ between attempts.
+//
+// An error of kind Invalid comes with a result. Only its counts and the channels of dlq blocks are valid.
 func RunTask(ctx context.Context, job Job, task Task, io TaskIO) (_ *TaskResult, err error) {
 	t := &taskRun{Task: task, io: io, result: TaskResult{Sizes: map[Channel]shuffle.Size{}}}
 	job.Note = func(block, text string) {
@@ -254,6 +257,10 @@ func RunTask(ctx context.Context, job Job, task Task, io TaskIO) (_ *TaskResult,
 	}
 	t.collect()
 	if err = errs.Join(errs.Join(err, t.closeBlocks()), t.closeForeign()); err != nil {
+		if errs.KindOf(err) == errs.Invalid {
+			err = errs.Join(err, t.flushDeadLetters())
+			return new(t.result), t.blockError(b, err)
+		}
 		return nil, t.blockError(b, err)
 	}
 	return new(t.result), nil // A pointer into t would keep the buffers of all its steps alive.
@@ -433,7 +440,7 @@ func (t *taskRun) count(ctx context.Context, b *block) error {
 func (t *taskRun) collect() {
 	for i, b := range t.g.blocks {
 		d := &t.counts.sums[i]
-		r := BlockResult{Block: i, In: d.in, Out: d.out, Bytes: d.bytes, Busy: d.busy, Measures: d.measures}
+		r := BlockResult{Block: i, In: d.in, Out: d.out, Bytes: d.bytes, Busy: d.busy, Measures: d.measures, Broken: d.broken}
 		if slices.Max(d.rejected[:]) > 0 {
 			r.Rejected = d.rejected[:]
 		}

@@ -92,7 +92,7 @@ func (c *Case) outputs(p *plan.Plan, out string) (got map[string][]byte, stale [
 }
 
 // normalizeDeadLetters removes details that may change between releases. It drops each dead letter's "error" field,
-// which holds a message, and sorts the dead letters by source position.
+// which holds a message, and its "line", which is not always known. It sorts the dead letters by source position.
 func normalizeDeadLetters(text []byte) (out []byte, err error) {
 	type deadLetter struct {
 		Source, File string
@@ -107,7 +107,7 @@ func normalizeDeadLetters(text []byte) (out []byte, err error) {
 		}
 		var members [][]byte
 		rawjson.Members(line, func(name, value []byte) bool {
-			if string(name) != `"error"` {
+			if string(name) != `"error"` && string(name) != `"line"` {
 				members = append(members, slices.Concat(name, []byte(":"), value))
 			}
 			return true

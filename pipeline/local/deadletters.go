@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -75,15 +77,34 @@ func (s *deadLetterSink) keepAfterFailure(ctx context.Context) (string, error) {
 	if len(staged) == 0 || !s.isFile() {
 		return "", nil
 	}
-	dir, name := filepath.Split(s.Path)
-	stem, extension, _ := strings.Cut(name, ".")
-	path := dir + strings.TrimSuffix(stem+".failed."+extension, ".")
+	path := s.failedPath()
 	return path, files.WriteFile(ctx, path, s.Mode, func(w io.Writer) (err error) {
 		for _, name := range staged {
 			err = errs.Join(err, copyFile(w, name))
 		}
 		return err
 	})
+}
+
+func (s *deadLetterSink) failedPath() string {
+	dir, name := filepath.Split(s.Path)
+	stem, extension, _ := strings.Cut(name, ".")
+	return dir + strings.TrimSuffix(stem+".failed."+extension, ".")
+}
+
+// removeFailedDeadLetters is called when the run has succeeded. It removes what an earlier run has kept after its failure,
+// unless the pipeline itself reads or writes that file. paths is the result of Paths.
+func (l *localRun) removeFailedDeadLetters(paths map[string]string) error {
+	for _, sink := range l.sinks {
+		s, ok := sink.(*deadLetterSink)
+		if !ok || !s.isFile() || slices.Contains(slices.Collect(maps.Values(paths)), s.failedPath()) {
+			continue
+		}
+		if err := os.Remove(s.failedPath()); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return files.WrapError("remove the rejected rows of a failed run", err)
+		}
+	}
+	return nil
 }
 
 func copyFile(w io.Writer, name string) error {

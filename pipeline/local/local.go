@@ -304,7 +304,7 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 	if l.opt.Progress != nil {
 		l.opt.Progress(res.Counts)
 	}
-	return res, nil
+	return res, l.removeFailedDeadLetters(paths)
 }
 
 // job returns the Job for a slice. paths is the result of Paths.

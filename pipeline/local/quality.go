@@ -28,7 +28,7 @@ func evaluateQuality(p *plan.Plan, outs []*engine.Outcome, res *Result) (err err
 	counts := map[string][]quality.Count{}
 	for _, o := range outs {
 		for name, c := range o.Counts {
-			counts[name] = append(counts[name], quality.Count{In: c.In, Out: c.Out, Measures: c.Measures})
+			counts[name] = append(counts[name], quality.Count{In: c.In, Out: c.Out, Measures: c.Measures, FirstRows: c.FirstRows})
 		}
 	}
 	if res.Quality, err = quality.Evaluate(p, counts, nil, time.Now()); err != nil {

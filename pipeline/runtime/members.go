@@ -67,7 +67,7 @@ type memberRuns struct {
 }
 
 // run runs the slices concurrently, and returns the parts that each has written. The first error cancels ctx
-// through fail, and is returned.
+// through fail, and is returned with the parts that hold dead letters.
 func (m memberRuns) run(ctx context.Context, fail context.CancelCauseFunc) ([][]files.Part, error) {
 	var (
 		wg       sync.WaitGroup
@@ -87,6 +87,9 @@ func (m memberRuns) run(ctx context.Context, fail context.CancelCauseFunc) ([][]
 		})
 	}
 	wg.Wait()
+	for i := 0; i < len(parts) && firstErr != nil; i++ {
+		parts[i] = m.runs[i].DeadLetters()
+	}
 	return parts, firstErr
 }
 
@@ -99,6 +102,9 @@ func (m memberRuns) Counts() map[string]engine.Count {
 			sum.Measures = slices.Clone(c.Measures)
 			for i, earlier := range sums[block].Measures {
 				sum.Measures[i] = quality.Add(&m.plan.Find(block).Quality[i], earlier, c.Measures[i])
+			}
+			if sum.FirstRows = sums[block].FirstRows; sum.FirstRows == nil {
+				sum.FirstRows = c.FirstRows
 			}
 			sums[block] = sum
 		}

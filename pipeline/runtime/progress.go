@@ -83,7 +83,7 @@ func wireCounts(counts map[string]engine.Count, usage map[string]engine.Usage) m
 	for name, c := range counts {
 		u := usage[name]
 		m[name] = slicechan.Count{
-			In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures,
+			In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures, FirstRows: c.FirstRows,
 			BusyMicros: u.Busy.Microseconds(), Memory: u.Memory, Spilled: u.Spilled,
 		}
 	}

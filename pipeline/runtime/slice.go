@@ -106,6 +106,7 @@ func Slice(ctx context.Context, cfg Config, conn *slicechan.Conn) error {
 		return out.wait(ctx, seq)
 	}
 	f := failOf(err)
+	f.DeadLetters = wireParts(slices.DeleteFunc(s.deadLetters, func(p files.Part) bool { return p.Rows == 0 }))
 	log.Error("slice failed", "kind", f.Kind, "block", f.Block, "error", f.Message)
 	seq, serr := out.send(slicechan.Up{Fail: f})
 	// Abort the edges only after Fail has been sent. The first peer that fails causes the entire region to be
@@ -169,6 +170,8 @@ type slice struct {
 	edges          *links
 	tokens         *tokenCache
 	stepsUseEgress bool // the steps use the egress socket, so connectors do not
+
+	deadLetters []files.Part // set if the slice has failed
 
 	inputBytes int64                  // set by resize
 	costly     chan *slicechan.Resize // see runUnlessCostly
@@ -341,13 +344,7 @@ func (s *slice) runWhole(ctx context.Context, jobs ...engine.Job) (_ *slicechan.
 	watcher.Wait()
 	stop()
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errs.Denied) {
-		return nil, cause // report the denial itself, not the step error that it caused
-	}
-	if err != nil {
-		return nil, err
-	}
-	if err := s.edges.close(ctx); err != nil {
-		return nil, err
+		err = cause // report the denial itself, not the step error that it caused
 	}
 	outcome := &engine.Outcome{Counts: members.Counts(), Usage: members.Usage()}
 	for i := range parts {
@@ -357,6 +354,17 @@ func (s *slice) runWhole(ctx context.Context, jobs ...engine.Job) (_ *slicechan.
 			}
 			outcome.Parts = append(outcome.Parts, p)
 		}
+	}
+	if err != nil && !s.spec.Stream {
+		s.deadLetters = outcome.Parts
+		_, sendErr := s.out.send(slicechan.Up{Progress: progressOf(members, nil)})
+		err = errs.Join(err, sendErr)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := s.edges.close(ctx); err != nil {
+		return nil, err
 	}
 	return s.finish(outcome, wireTimes(members))
 }
@@ -477,9 +485,12 @@ func (s *slice) finish(o *engine.Outcome, times *slicechan.Times) (*slicechan.Do
 	if s.spec.Stream {
 		return &slicechan.Done{}, nil
 	}
-	d := &slicechan.Done{Counts: wireCounts(o.Counts, o.Usage), Times: times}
-	for _, p := range o.Parts {
-		d.Parts = append(d.Parts, slicechan.Part{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes, Held: p.IsHeld})
+	return &slicechan.Done{Counts: wireCounts(o.Counts, o.Usage), Parts: wireParts(o.Parts), Times: times}, nil
+}
+
+func wireParts(parts []files.Part) (out []slicechan.Part) {
+	for _, p := range parts {
+		out = append(out, slicechan.Part{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest, StagedBytes: p.StagedBytes, Held: p.IsHeld})
 	}
-	return d, nil
+	return out
 }

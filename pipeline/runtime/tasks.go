@@ -135,6 +135,9 @@ func (s *slice) coordinate(ctx context.Context, job engine.Job, worker *tasks.Wo
 	outcome, err := c.Run(ctx)
 	stop()
 	if err != nil {
+		if outcome != nil {
+			s.deadLetters = outcome.Parts
+		}
 		_, sendErr := s.out.send(slicechan.Up{Progress: progressOf(c, c.Report)}) // shows the stage that failed
 		return nil, errors.Join(err, sendErr)
 	}

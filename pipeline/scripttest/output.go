@@ -18,11 +18,11 @@ import (
 const longOutput = 50
 
 // outputs returns every file that a run wrote to dir, in the form that a script stores. It omits empty dead letter
-// files.
+// files, and those of a failed run, which depend on the size of chunks.
 func (s *script) outputs(dir string, p *plan.Plan) (map[string]string, error) {
 	out, files := map[string]string{}, os.DirFS(dir)
 	return out, fs.WalkDir(files, ".", func(name string, d fs.DirEntry, err error) error {
-		if _, input := s.inputs[name]; err != nil || input || d.IsDir() {
+		if _, input := s.inputs[name]; err != nil || input || d.IsDir() || strings.Contains(name, ".failed.") {
 			return err
 		}
 		data, err := fs.ReadFile(files, name)
@@ -39,7 +39,7 @@ func (s *script) outputs(dir string, p *plan.Plan) (map[string]string, error) {
 			if err := sortDeadLetters(lines); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
-			digested = withoutOriginals(strings.Join(lines, ""))
+			digested = withoutLines(withoutOriginals(strings.Join(lines, "")))
 		case s.anyOrder[name]:
 			header := 0
 			if strings.HasSuffix(name, ".csv") {
@@ -83,6 +83,11 @@ var originalFieldRE = regexp.MustCompile(`(?m)^(\{"kind":.*),"original(_base64)?
 // withoutOriginals removes the "original" member from dead letters, because only the source's slice has the original
 // bytes.
 func withoutOriginals(text string) string { return originalFieldRE.ReplaceAllString(text, "$1}") }
+
+var lineNumberRE = regexp.MustCompile(`("offset":\d+),"line":\d+|line \d+ \((byte \d+)\)`)
+
+// withoutLines removes the line numbers from dead letters and errors. A task that reads a range of a file does not know them.
+func withoutLines(text string) string { return lineNumberRE.ReplaceAllString(text, "$1$2") }
 
 var columnNumberRE = regexp.MustCompile(`^(pipeline\.dsl:\d+):\d+`)
 

@@ -142,6 +142,9 @@ func (s *script) differences(got map[string]string, m Mode) []string {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		g, produced := got[name]
 		w, expected := s.expected[name]
+		if m.Tasks > 0 || name == wantError {
+			g, w = withoutLines(g), withoutLines(w)
+		}
 		if m.Split {
 			g, w = withoutOriginals(g), withoutOriginals(w)
 		}

@@ -111,15 +111,20 @@ func (c *Coordinator) SetWorkers(list []Peer) {
 }
 
 // Run runs all stages and has the outputs written. The outcome has the counts of all slices, but only the parts of the
-// coordinator's own. Run returns after all its goroutines have exited. If it fails, the outputs must be discarded.
+// coordinator's own. Run returns after all its goroutines have exited. If it fails, an outcome has only the parts with dead letters.
 func (c *Coordinator) Run(ctx context.Context) (*engine.Outcome, error) {
-	if err := c.withEvents(ctx, c.runAll); err != nil {
+	err := c.withEvents(ctx, c.runAll)
+	for _, sl := range c.slices {
+		if err == nil {
+			err = sl.division.Finish()
+		}
+	}
+	if err != nil && ctx.Err() != nil {
 		return nil, err
 	}
-	for _, sl := range c.slices {
-		if err := sl.division.Finish(); err != nil {
-			return nil, err
-		}
+	if err != nil {
+		parts, writeErr := c.writeDeadLetters(ctx)
+		return &engine.Outcome{Parts: parts}, errs.Join(err, writeErr)
 	}
 	parts, err := c.writeOutputs(ctx)
 	if err != nil {
@@ -152,6 +157,9 @@ func (c *Coordinator) withEvents(ctx context.Context, run func() error) error {
 	defer c.mu.Unlock()
 	c.ctx = ctx
 	err := run()
+	if err != nil {
+		c.endAtFailure()
+	}
 	hasSaved := c.saving.pages > 0 || len(c.cfg.Survivors) > 0
 	for _, m := range c.members { // Writing the outputs needs no workers, but a successor does.
 		isKept := hasSaved && !m.gone && m.slice != nil && (err != nil || !m.slice.hasGPUs)

@@ -16,7 +16,8 @@
 // # Guarantees
 //
 //   - The outputs have the same rows, in the same order, as those of the undivided slice. The counts are equal too.
-//     Dead letters are the same, but may be in another order. None of this depends on the number of workers. The
+//     Dead letters are the same, but may be in another order, and have no line after the first range of a file. None of
+//     this depends on the number of workers. The
 //     exceptions are a step of user code with @parallel(key=), which keeps only the order within each key, and a table
 //     with plan.Staging.IgnoresOrder.
 //   - A run fails if the undivided slice would. If several rows fail it, the error may name a later one, because all

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -117,7 +118,14 @@ type result struct {
 	*local.Result
 	notes []string
 	err   error
+	// rejectedUntilFailure may depend on the size of chunks, so checkEquals ignores it.
+	rejectedUntilFailure string
 }
+
+var lineNumberRE = regexp.MustCompile(`("offset":\d+),"line":\d+|line \d+ \((byte \d+)\)`)
+
+// withoutLines removes the line numbers from dead letters and errors. A task that reads a range of a file does not know them.
+func withoutLines(text string) string { return lineNumberRE.ReplaceAllString(text, "$1$2") }
 
 // run runs a plan, as tasks if c is not nil.
 func run(t *testing.T, p *plan.Plan, dir string, program engine.Program, c *taskstest.Cluster, memory int64) (r result) {
@@ -131,18 +139,28 @@ func run(t *testing.T, p *plan.Plan, dir string, program engine.Program, c *task
 		opt.RunSlice = c.RunSlice
 	}
 	r.Result, r.err = local.Run(context.WithoutCancel(t.Context()), p, dir, nil, program, opt)
+	for i := 0; r.Result != nil && i < len(r.Quality); i++ {
+		q := &r.Quality[i]
+		if q.FirstRows = withoutLines(q.FirstRows); q.Metric == plan.MetricDuplicate { // Each task searches only its own rows.
+			q.FirstRows = ""
+		}
+	}
 	r.files = map[string]string{}
 	err := filepath.WalkDir(out, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		// The list of a sink's files has their times, and the tasks of a failed run do not hand over their dead letters.
-		if strings.HasPrefix(d.Name(), ".runink-files-") || d.Name() == "rejected.failed.jsonl" {
+		if strings.HasPrefix(d.Name(), ".runink-files-") { // The list of a sink's files has their times.
 			return nil
 		}
 		data, err := os.ReadFile(path)
-		if r.files[d.Name()] = string(data); d.Name() == "rejected.jsonl" {
-			r.files[d.Name()] = strings.Join(slices.Sorted(strings.Lines(string(data))), "")
+		switch d.Name() {
+		case "rejected.failed.jsonl":
+			r.rejectedUntilFailure = withoutLines(string(data))
+		case "rejected.jsonl":
+			r.files[d.Name()] = strings.Join(slices.Sorted(strings.Lines(withoutLines(string(data)))), "")
+		default:
+			r.files[d.Name()] = string(data)
 		}
 		return err
 	})
@@ -154,7 +172,7 @@ func run(t *testing.T, p *plan.Plan, dir string, program engine.Program, c *task
 
 func (r result) checkEquals(t *testing.T, want result) {
 	t.Helper()
-	if fmt.Sprint(r.err) != fmt.Sprint(want.err) {
+	if withoutLines(fmt.Sprint(r.err)) != withoutLines(fmt.Sprint(want.err)) {
 		t.Fatalf("error = %v, want %v", r.err, want.err)
 	}
 	if !slices.Equal(slices.Sorted(maps.Keys(r.files)), slices.Sorted(maps.Keys(want.files))) {

@@ -18,6 +18,9 @@ type failedTask struct {
 	stage *stage
 	index int
 	err   error
+	// What the task had done until it failed, if that is known. The coordinator holds the outputs.
+	result  *engine.TaskResult
+	outputs []output
 }
 
 // memberFailed handles an attempt whose member did not respond. The member is dropped. Any task that it was executing
@@ -47,6 +50,7 @@ func (c *Coordinator) attemptFailed(a *attempt, o *outcome) {
 	switch lost := f.Lost; {
 	case lost == nil && (f.permanent() || a.task().Kind == engine.TaskWhole): // Its slice is retried as in an undivided run.
 		c.fail(a.stage, a.index, f.err(""))
+		c.keepPartialWork(a, o)
 	case lost == nil:
 		c.cfg.Log.Warn("a task failed", "stage", a.stage.number+1, "task", a.index+1, "worker", m.Slice, "error", f.Message)
 		if f.isOutage() {
@@ -113,7 +117,7 @@ func (s *stage) describe(index int) string {
 // undivided slice would, so it waits for the earlier tasks.
 func (c *Coordinator) fail(s *stage, index int, err error) {
 	if f := c.failed; f == nil || cmp.Or(s.number-f.stage.number, index-f.index) < 0 {
-		c.failed = &failedTask{s, index, err}
+		c.failed = &failedTask{stage: s, index: index, err: err}
 	}
 }
 

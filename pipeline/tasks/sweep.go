@@ -50,7 +50,7 @@ func (s *stage) discardOutput(index int, out *output) {
 
 // discardUnused has the outputs of an attempt deleted that its task does not use.
 func (c *Coordinator) discardUnused(a *attempt, o *outcome) {
-	if o.Response == nil {
+	if o.Response == nil || o.Failure != nil { // See keepPartialWork.
 		return
 	}
 	for channel, bytes := range o.Bytes {

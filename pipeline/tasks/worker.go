@@ -170,7 +170,9 @@ func (w *Worker) Run(ctx context.Context, req *Request, started func()) (*Respon
 			return nil, err
 		}
 	}
-	return &Response{Failure: f}, nil
+	res = cmp.Or(res, &Response{})
+	res.Failure = f
+	return res, nil
 }
 
 // enter registers work that Close must wait for. The caller must call w.running.Done.
@@ -289,10 +291,13 @@ func (t *taskIO) runJob(job engine.Job, memory sync.Locker) (*Response, error) {
 	t.Writer = t.w.store.NewWriter(shuffle.ID{Stage: int32(t.req.Stage), Task: int32(t.req.Task.Index), Attempt: int32(t.req.Attempt)})
 	defer t.Close()
 	result, err := engine.RunTask(t.ctx, job, t.req.Task, t)
-	if err != nil {
+	if result == nil {
 		return nil, err
 	}
-	sizes, err := t.Commit()
+	sizes, commitErr := t.Commit()
+	if commitErr != nil {
+		return nil, errs.Join(err, commitErr)
+	}
 	return &Response{Result: result, Bytes: sizes, RemoteBytes: t.remote.Load()}, err
 }
 

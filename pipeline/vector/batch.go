@@ -39,6 +39,9 @@ type Origins struct {
 	// Store is the engine's ID for such stored records, or 0 if there are none.
 	Stored func(dst []byte, o sdk.Origin) ([]byte, error)
 	Store  int
+	// Lines returns the line on which the record at an offset starts in its file, or 0 if that is unknown. It may be nil.
+	// It is valid as long as Raw, and is not safe for concurrent use.
+	Lines func(offset int64) int64
 	// Marks holds, for each record, the latest event time among the earlier records of the same split. It is nil for
 	// a stream without event time.
 	Marks []int64
@@ -83,7 +86,8 @@ func (s *Origins) AppendOriginal(dst []byte, o sdk.Origin) ([]byte, error) {
 }
 
 // Detach copies the origins of the rows into two columns, for rows that outlive their batch. A record's original
-// content is copied only if keepOriginals is set and the record cannot be read again.
+// content is copied only if keepOriginals is set and the record cannot be read again. The high word of its offset then
+// holds its line.
 func (b *Batch) Detach(offsets, originals *Vector, keepOriginals bool) (err error) {
 	offsets.Reset(Int, b.Len)
 	originals.Reset(Text, b.Len)
@@ -93,6 +97,9 @@ func (b *Batch) Detach(offsets, originals *Vector, keepOriginals bool) (err erro
 		offsets.N[i] = o.Offset
 		if !keepOriginals || o.Len == 0 && b.From.Store != 0 {
 			continue
+		}
+		if b.From.Lines != nil {
+			offsets.SetHigh(i, b.From.Lines(o.Offset))
 		}
 		start := len(originals.Data)
 		if originals.Data, err = b.From.AppendOriginal(originals.Data, o); err != nil {
@@ -104,10 +111,13 @@ func (b *Batch) Detach(offsets, originals *Vector, keepOriginals bool) (err erro
 }
 
 // Attach restores the records that Detach saved. If originals is nil, the records have no content.
-func (s *Origins) Attach(offsets []int64, originals *Vector) {
-	s.List, s.Raw = Sized(s.List, len(offsets)), nil
-	for i, offset := range offsets {
+func (s *Origins) Attach(offsets, originals *Vector) {
+	s.List, s.Raw, s.Lines = Sized(s.List, offsets.Len()), nil, nil
+	for i, offset := range offsets.N {
 		s.List[i] = sdk.Origin{Offset: offset}
+	}
+	if len(offsets.Hi) > 0 {
+		s.Lines = offsets.lineAt
 	}
 	if originals == nil {
 		return
@@ -116,6 +126,18 @@ func (s *Origins) Attach(offsets []int64, originals *Vector) {
 	for i, w := range originals.N {
 		s.List[i].Pos, s.List[i].Len = uint32(w>>lengthBits), uint32(w&MaxText)
 	}
+}
+
+// lineAt is Origins.Lines for the offsets that Detach saved. They ascend, unless several branches have been merged.
+func (v *Vector) lineAt(offset int64) int64 {
+	i, found := slices.BinarySearch(v.N, offset)
+	if !found {
+		i = slices.Index(v.N, offset)
+	}
+	if i < 0 {
+		return 0
+	}
+	return v.Hi[i]
 }
 
 // Reset gives the batch n rows and the given number of columns, all nil. It keeps the vectors that Own allocated for

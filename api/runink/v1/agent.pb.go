@@ -1574,6 +1574,7 @@ type BlockCount struct {
 	Memory        int64                  `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`                                                                               // peak bytes of rows held in memory, summed over the block's slices
 	Spilled       int64                  `protobuf:"varint,10,opt,name=spilled,proto3" json:"spilled,omitempty"`                                                                            // bytes written to temporary files
 	Snapshot      string                 `protobuf:"bytes,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                                                                           // the snapshot of an Iceberg or Delta Lake table that a source reads
+	FirstRows     []string               `protobuf:"bytes,12,rep,name=first_rows,json=firstRows,proto3" json:"first_rows,omitempty"`                                                        // QualityResult.first_rows by quality rule of the block; set only in agent reports
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1683,6 +1684,13 @@ func (x *BlockCount) GetSnapshot() string {
 		return x.Snapshot
 	}
 	return ""
+}
+
+func (x *BlockCount) GetFirstRows() []string {
+	if x != nil {
+		return x.FirstRows
+	}
+	return nil
 }
 
 type OutputPart struct {
@@ -4238,7 +4246,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\bmeasured\x18\x02 \x01(\x03R\bmeasured\x12\x1f\n" +
 	"\vpeak_memory\x18\x03 \x01(\x03R\n" +
 	"peakMemory\x12)\n" +
-	"\x10peak_utilization\x18\x04 \x01(\x03R\x0fpeakUtilization\"\xfa\x02\n" +
+	"\x10peak_utilization\x18\x04 \x01(\x03R\x0fpeakUtilization\"\x99\x03\n" +
 	"\n" +
 	"BlockCount\x12\x0e\n" +
 	"\x02in\x18\x01 \x01(\x03R\x02in\x12\x10\n" +
@@ -4253,7 +4261,9 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06memory\x18\t \x01(\x03R\x06memory\x12\x18\n" +
 	"\aspilled\x18\n" +
 	" \x01(\x03R\aspilled\x12\x1a\n" +
-	"\bsnapshot\x18\v \x01(\tR\bsnapshot\x1a;\n" +
+	"\bsnapshot\x18\v \x01(\tR\bsnapshot\x12\x1d\n" +
+	"\n" +
+	"first_rows\x18\f \x03(\tR\tfirstRows\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x9b\x01\n" +

@@ -1033,15 +1033,16 @@ type QualityResult struct {
 	// One of nullValues, missingValues, invalidValues, duplicateValues, rowCount, rowCountChange, range, freshness,
 	// reference or expression.
 	Metric        string    `protobuf:"bytes,3,opt,name=metric,proto3" json:"metric,omitempty"`
-	Columns       []string  `protobuf:"bytes,4,rep,name=columns,proto3" json:"columns,omitempty"`         // columns that the rule reads
-	Severity      string    `protobuf:"bytes,5,opt,name=severity,proto3" json:"severity,omitempty"`       // warn or block
-	Passed        bool      `protobuf:"varint,6,opt,name=passed,proto3" json:"passed,omitempty"`          // the value is within the limits
-	Value         *float64  `protobuf:"fixed64,7,opt,name=value,proto3,oneof" json:"value,omitempty"`     // the measurement; absent for the freshness of an empty input and for the change in a first run
-	Unit          string    `protobuf:"bytes,8,opt,name=unit,proto3" json:"unit,omitempty"`               // unit of value and limits: rows, percent or seconds
-	Operator      string    `protobuf:"bytes,9,opt,name=operator,proto3" json:"operator,omitempty"`       // Open Data Contract Standard operator, such as mustBeLessThan
-	Limits        []float64 `protobuf:"fixed64,10,rep,packed,name=limits,proto3" json:"limits,omitempty"` // one value, or two for mustBeBetween and mustNotBeBetween
-	Rows          int64     `protobuf:"varint,11,opt,name=rows,proto3" json:"rows,omitempty"`             // total number of rows in the stream
-	Place         string    `protobuf:"bytes,12,opt,name=place,proto3" json:"place,omitempty"`            // source position of the rule, FILE:LINE:COLUMN
+	Columns       []string  `protobuf:"bytes,4,rep,name=columns,proto3" json:"columns,omitempty"`                       // columns that the rule reads
+	Severity      string    `protobuf:"bytes,5,opt,name=severity,proto3" json:"severity,omitempty"`                     // warn or block
+	Passed        bool      `protobuf:"varint,6,opt,name=passed,proto3" json:"passed,omitempty"`                        // the value is within the limits
+	Value         *float64  `protobuf:"fixed64,7,opt,name=value,proto3,oneof" json:"value,omitempty"`                   // the measurement; absent for the freshness of an empty input and for the change in a first run
+	Unit          string    `protobuf:"bytes,8,opt,name=unit,proto3" json:"unit,omitempty"`                             // unit of value and limits: rows, percent or seconds
+	Operator      string    `protobuf:"bytes,9,opt,name=operator,proto3" json:"operator,omitempty"`                     // Open Data Contract Standard operator, such as mustBeLessThan
+	Limits        []float64 `protobuf:"fixed64,10,rep,packed,name=limits,proto3" json:"limits,omitempty"`               // one value, or two for mustBeBetween and mustNotBeBetween
+	Rows          int64     `protobuf:"varint,11,opt,name=rows,proto3" json:"rows,omitempty"`                           // total number of rows in the stream
+	Place         string    `protobuf:"bytes,12,opt,name=place,proto3" json:"place,omitempty"`                          // source position of the rule, FILE:LINE:COLUMN
+	FirstRows     string    `protobuf:"bytes,13,opt,name=first_rows,json=firstRows,proto3" json:"first_rows,omitempty"` // positions of the first rows that break a rule that has not passed, if they are known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1156,6 +1157,13 @@ func (x *QualityResult) GetRows() int64 {
 func (x *QualityResult) GetPlace() string {
 	if x != nil {
 		return x.Place
+	}
+	return ""
+}
+
+func (x *QualityResult) GetFirstRows() string {
+	if x != nil {
+		return x.FirstRows
 	}
 	return ""
 }
@@ -3086,7 +3094,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\twatermark\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\twatermark\x12,\n" +
 	"\x03due\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x12\n" +
 	"\x04keys\x18\x04 \x01(\x03R\x04keys\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xb6\x02\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xd5\x02\n" +
 	"\rQualityResult\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3100,7 +3108,9 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x06limits\x18\n" +
 	" \x03(\x01R\x06limits\x12\x12\n" +
 	"\x04rows\x18\v \x01(\x03R\x04rows\x12\x14\n" +
-	"\x05place\x18\f \x01(\tR\x05placeB\b\n" +
+	"\x05place\x18\f \x01(\tR\x05place\x12\x1d\n" +
+	"\n" +
+	"first_rows\x18\r \x01(\tR\tfirstRowsB\b\n" +
 	"\x06_value\"\xc3\x02\n" +
 	"\bRunBlock\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +

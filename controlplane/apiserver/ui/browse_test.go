@@ -449,3 +449,25 @@ func TestPageOffersCSVForASpreadsheet(t *testing.T) {
 		}
 	}
 }
+
+func TestRunPageLinksToItsPipeline(t *testing.T) {
+	c := inprocess.OneNode(t)
+	p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
+	p.Schedule = &plan.Schedule{Times: "0 6 1 1 *", Missed: plan.MissedSkip, Overlap: "wait"}
+	req := c.Request(p)
+	run, err := c.Runs().Submit(c.Context(), req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, page, link := c.Browser(c.Nodes["n1"]), "/ui/runs/"+run.GetId(), `href="/ui/pipeline?herd=analytics&amp;name=`+run.GetName()+`"`
+	if resp, body := b.Login(c.CreateKey("analytics", "viewer"), page); resp.StatusCode != http.StatusOK || strings.Contains(body, link) {
+		t.Errorf("without a schedule: got %s, want no link:\n%s", resp.Status, body)
+	}
+	put := &v1.PutScheduleRequest{RequestId: "put-schedule", Herd: "analytics", BundleDigest: req.GetBundleDigest(), Inputs: req.GetInputs()}
+	if _, err := v1.NewScheduleServiceClient(c.Operator()).Put(c.Context(), put); err != nil {
+		t.Fatal(err)
+	}
+	if _, body := b.Do(http.MethodGet, page, nil); !strings.Contains(body, link) {
+		t.Errorf("the page has no %s:\n%s", link, body)
+	}
+}

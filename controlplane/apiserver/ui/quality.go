@@ -36,7 +36,8 @@ func qualitySummary(all []*v1.CatalogAssertion) g.Node {
 // quality renders the results of a run's quality rules.
 func (v *runView) quality() g.Node {
 	return section("quality", "Quality", []string{"Rule", "Result", "Measured", "Expected|wide fill"}, g.Map(v.GetQuality(), func(r *v1.QualityResult) g.Node {
-		return h.Tr(cell("text", g.Text(r.GetBlock()+": "+r.GetName())), cell("", result(&v1.CatalogAssertion{Passed: r.GetPassed(), Blocking: r.GetSeverity() == quality.Block})),
+		firstRows := g.If(r.GetFirstRows() != "", h.Div(h.Class("subtext"), g.Text("First rows: "+r.GetFirstRows())))
+		return h.Tr(cell("text", g.Text(r.GetBlock()+": "+r.GetName()), firstRows), cell("", result(&v1.CatalogAssertion{Passed: r.GetPassed(), Blocking: r.GetSeverity() == quality.Block})),
 			cell("number", g.Text(quality.FormatAmount(r.Value, r.GetUnit()))), cell("text wide", g.Text(quality.FormatExpected(r.GetOperator(), r.GetLimits(), r.GetUnit()))))
 	}))
 }

@@ -2,11 +2,13 @@ package ui
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 )
 
 // showRun shows a run's current state.
@@ -45,6 +47,13 @@ func (p *Pages) permissionsFor(s *session, run *v1.Run) (perms permissions, err 
 // viewOf prepares a run for display. If some slices are not placed, it also fetches the reasons.
 func (p *Pages) viewOf(ctx context.Context, run *v1.Run, perms permissions) (runView, error) {
 	v := newRunView(run, perms)
+	var err error
+	if run.GetJobId() == 0 {
+		v.Schedule, err = p.schedules.Get(ctx, &v1.GetScheduleRequest{Herd: run.GetHerd(), Name: run.GetName()})
+	}
+	if err != nil && !errors.Is(err, errs.NotFound) {
+		return v, err
+	}
 	if v.Finished || !slices.ContainsFunc(v.Slices, func(s sliceRow) bool { return s.Node == "" }) {
 		return v, nil
 	}

@@ -33,6 +33,7 @@ func (v *runView) live() g.Node {
 		g.Iff(v.Explanation != "", v.reason),
 		g.Iff(len(v.PlacementReasons) > 0, v.missing),
 		h.Dl(h.Class("facts"), h.ID("facts"), g.If(v.GetJobId() != 0, fact("Job", jobLink(v.GetJobId()))),
+			g.If(v.Schedule != nil, fact("Pipeline", pipelineLink(v.Schedule))),
 			fact("Herd", g.Text(v.GetHerd())), fact("Submitted by", g.Text(v.GetOwner())), fact("Submitted", timestamp(v.GetSubmitted())),
 			fact("Started", timestamp(v.GetStarted())), fact("Duration", elapsed(v.GetStarted(), v.GetEnded())), g.Iff(v.GetTraceId() != "", v.trace)),
 		g.Iff(streaming, v.stream),

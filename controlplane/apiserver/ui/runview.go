@@ -16,6 +16,7 @@ import (
 type runView struct {
 	*v1.Run
 	Finished              bool
+	Schedule              *v1.Schedule // nil if the herd has no pipeline of the run's name
 	Permissions           permissions
 	Explanation, NextStep string // why the run is waiting or has failed, and the suggested next step
 	Blocks                []blockRow

@@ -1,10 +1,13 @@
 package lifecycle
 
 import (
+	"slices"
+
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Cancellation is the payload of CmdCancel.
@@ -56,8 +59,6 @@ type Failure struct {
 	Reason  string           `json:"reason"`
 	Hint    string           `json:"hint,omitempty"`
 	Quality []quality.Result `json:"quality,omitempty"`
-	// DeadLetters become the run's only outputs. They require feature.FailedDeadLetters.
-	DeadLetters []model.Part `json:"dead_letters,omitempty"`
 }
 
 func (h Hooks) failRun(tx *barn.Tx, m barn.Meta, p Failure) (none, error) {
@@ -67,29 +68,29 @@ func (h Hooks) failRun(tx *barn.Tx, m barn.Meta, p Failure) (none, error) {
 		return none{}, err
 	}
 	a.st.Quality = p.Quality
-	if err := a.keepDeadLetters(p.DeadLetters); err != nil {
-		return none{}, err
-	}
 	if err := a.endRun(model.RunFailed, p.Reason, p.Hint); err != nil {
 		return none{}, err
 	}
 	return none{}, a.save()
 }
 
-func (a *runAttempts) keepDeadLetters(parts []model.Part) error {
-	if len(parts) == 0 || a.st.Phase != model.RunCommitting {
+// keepDeadLetters makes the rows that a failed batch run has rejected its only outputs. They often explain the failure.
+func (a *runAttempts) keepDeadLetters() error {
+	if a.st.Phase != model.RunFailed || len(a.st.Outputs) > 0 || a.st.Stream != nil || a.st.Program != nil || !a.tx.Has(feature.FailedDeadLetters) {
 		return nil
 	}
 	spec, err := a.tables.Spec(a.tx, a.run)
 	if err != nil {
 		return err
 	}
-	a.st.HasOnlyDeadLetters = true
-	for _, part := range parts {
-		o := outputOf(spec, &a.st, part.Block)
-		o.Parts = append(o.Parts, part)
+	manifest, err := BuildManifest(a.tables, a.tx, a.run, &a.st)
+	for _, p := range manifest.Parts {
+		if p.Rows > 0 && slices.ContainsFunc(spec.Sinks, func(s model.Sink) bool { return s.Block == p.Block && s.Rejected }) {
+			o := outputOf(spec, &a.st, p.Block)
+			o.Parts, a.st.HasOnlyDeadLetters = append(o.Parts, p), true
+		}
 	}
-	return nil
+	return err
 }
 
 // Eviction is the payload of CmdEvict, which moves a region.

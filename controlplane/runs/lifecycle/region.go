@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -134,8 +135,12 @@ func (a *runAttempts) recordExit(name string, s model.SliceState, ended time.Tim
 	if err != nil {
 		return err
 	}
+	if exit.Reason == model.ExitLost { // Nothing vouches for its parts.
+		parts = nil
+	}
 	s.Phase, s.Ended, s.Exit, s.Detail = model.SliceExited, ended, &exit, ""
-	if exit.Reason == model.ExitSuccess && !a.st.Final() {
+	mayHaveDeadLetters := a.st.Phase != model.RunPublishing && a.tx.Has(feature.FailedDeadLetters)
+	if (exit.Reason == model.ExitSuccess || mayHaveDeadLetters) && !a.st.Final() {
 		s.Parts = parts
 		for _, p := range parts {
 			artifacts.Ref(a.tx, p.Digest, a.run)
@@ -456,6 +461,9 @@ func (a *runAttempts) endRun(phase, reason, hint string) error {
 // finishRun marks the run as failed or cancelled and stops its remaining slices.
 func (a *runAttempts) finishRun(phase, reason, hint string) error {
 	a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = phase, reason, hint, a.now
+	if err := a.keepDeadLetters(); err != nil {
+		return err
+	}
 	if err := a.clearDependencies(); err != nil {
 		return err
 	}

@@ -267,9 +267,10 @@ type Count struct {
 	Bytes         int64            `json:"bytes,omitempty"`
 	TopReason     string           `json:"why,omitempty"`
 	TopReasonRows int64            `json:"why_rows,omitempty"`
-	Measures      []int64          `json:"measures,omitempty"` // one per quality rule of the block; from state version 2 on
-	Usage         BlockUsage       `json:"usage,omitzero"`     // from state version 3 on
-	Snapshot      string           `json:"snapshot,omitempty"` // of a table, from the slice that lists it; from state version 4 on
+	Measures      []int64          `json:"measures,omitempty"`   // one per quality rule of the block; from state version 2 on
+	FirstRows     []string         `json:"first_rows,omitempty"` // see quality.Count; from state version 6 on
+	Usage         BlockUsage       `json:"usage,omitzero"`       // from state version 3 on
+	Snapshot      string           `json:"snapshot,omitempty"`   // of a table, from the slice that lists it; from state version 4 on
 }
 
 // BlockUsage is a block's resource usage.

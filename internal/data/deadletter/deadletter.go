@@ -2,7 +2,7 @@
 // (encrypted) or in plain text.
 //
 // Opening a sealed line yields exactly the line that Append writes without a sealer. A sealed line reveals nothing
-// about the row except its kind, rule, field, step, source, file, offset and layout. The package does no I/O.
+// about the row except its kind, rule, field, step, source, file, offset, line and layout. The package does no I/O.
 package deadletter
 
 import (
@@ -28,6 +28,7 @@ type Row struct {
 	Source   string
 	File     string // set if the source has several files
 	Offset   int64  // offset of the row's first byte in the source, or -1 if unknown
+	Line     int64  // line of the file on which the row starts, or its row in a sheet, from 1; 0 if unknown
 	Err      error  // why the row was rejected; may be nil. An error from a step may contain the row's data
 	Original []byte // the bytes as read, or nil if unavailable
 	Layout   Layout // layout of a CSV record; empty if unknown
@@ -35,9 +36,9 @@ type Row struct {
 
 // Append appends the row's JSON line to dst:
 //
-//	{"kind","rule","field","step","source","file","offset","error","original"}
+//	{"kind","rule","field","step","source","file","offset","line","error","original"}
 //
-// rule, field, file and error are omitted if they are empty, and offset is omitted if it is unknown. An original
+// rule, field, file and error are omitted if they are empty, and offset and line if they are unknown. An original
 // that is not valid UTF-8 is written to original_base64 instead.
 //
 // With a sealer, error and original are encrypted together into the member "sealed". The ciphertext can be decrypted
@@ -90,6 +91,9 @@ func (r *Row) appendMetadata(dst []byte) []byte {
 		dst = append(dst, `,"offset":`...)
 		dst = strconv.AppendInt(dst, r.Offset, 10)
 	}
+	if r.Line > 0 {
+		dst = strconv.AppendInt(append(dst, `,"line":`...), r.Line, 10)
+	}
 	return dst
 }
 
@@ -121,6 +125,7 @@ func Open(dst, line []byte, o *seal.RowOpener) ([]byte, error) {
 	var in struct {
 		Kind, Rule, Field, Step, Source, File string
 		Offset                                *int64
+		Line                                  int64
 		Sealed                                *string
 	}
 	if err := json.Unmarshal(line, &in); err != nil {
@@ -129,7 +134,7 @@ func Open(dst, line []byte, o *seal.RowOpener) ([]byte, error) {
 	if in.Sealed == nil {
 		return append(dst, line...), nil
 	}
-	r := Row{Kind: in.Kind, Rule: in.Rule, Field: in.Field, Step: in.Step, Source: in.Source, File: in.File, Offset: -1}
+	r := Row{Kind: in.Kind, Rule: in.Rule, Field: in.Field, Step: in.Step, Source: in.Source, File: in.File, Offset: -1, Line: in.Line}
 	if in.Offset != nil {
 		r.Offset = *in.Offset
 	}

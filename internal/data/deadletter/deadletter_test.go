@@ -38,6 +38,7 @@ func TestOpenRoundTrip(t *testing.T) {
 			Kind: rapid.StringMatching("[a-z]+").Draw(t, "kind"), Rule: rapid.StringMatching("[a-z]*").Draw(t, "rule"),
 			Field: rapid.StringMatching("[a-z]*").Draw(t, "field"), Step: rapid.StringMatching("[A-Za-z]+").Draw(t, "step"),
 			Source: rapid.StringMatching("[a-z]*").Draw(t, "source"), Offset: rapid.Int64Min(-1).Draw(t, "offset"),
+			Line:     rapid.Int64Min(0).Draw(t, "line"),
 			Original: rapid.SliceOf(rapid.Byte()).Draw(t, "original"),
 		}
 		if e := rapid.String().Draw(t, "error"); e != "" {

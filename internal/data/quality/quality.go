@@ -41,6 +41,8 @@ type Result struct {
 	Limits   []float64 `json:"limits"`
 	Rows     int64     `json:"rows"` // number of rows in the stream
 	Place    string    `json:"place"`
+	// FirstRows holds the positions of the first rows that break a rule that has not passed, if they are known.
+	FirstRows string `json:"first_rows,omitempty"`
 }
 
 // Count holds one slice's measurements for one block.
@@ -49,6 +51,8 @@ type Count struct {
 	// Measures has one entry per rule of the block. The entry is the number of rows that violate the rule or, for a
 	// freshness rule, the TimestampMeasure of the newest row.
 	Measures []int64
+	// FirstRows holds Result.FirstRows by rule. Empty entries at its end are omitted.
+	FirstRows []string
 }
 
 // yearZero is the offset that makes TimestampMeasure positive for every time from year 0 onwards.
@@ -111,6 +115,11 @@ func Evaluate(p *plan.Plan, counts map[string][]Count, earlier History, now time
 			}
 			if revealsPII && r.Value != nil {
 				r.Value, r.Withheld = nil, true
+			}
+			for _, c := range counts[b.Name] {
+				if !r.Passed && r.FirstRows == "" && n < len(c.FirstRows) {
+					r.FirstRows = c.FirstRows[n]
+				}
 			}
 			out = append(out, r)
 		}
@@ -199,7 +208,11 @@ func CheckResults(results []Result) error {
 			if r.Withheld {
 				amount = "a value that is withheld as personal data"
 			}
-			violations = append(violations, fmt.Sprintf("rule %s of %s (%s) measured %s, but it must be %s", r.Name, r.Block, r.Place, amount, FormatExpected(r.Operator, r.Limits, r.Unit)))
+			text := fmt.Sprintf("rule %s of %s (%s) measured %s, but it must be %s", r.Name, r.Block, r.Place, amount, FormatExpected(r.Operator, r.Limits, r.Unit))
+			if r.FirstRows != "" {
+				text += "; first rows: " + r.FirstRows
+			}
+			violations = append(violations, text)
 		}
 	}
 	if len(violations) == 0 {

@@ -44,7 +44,7 @@ func (f *batchCoalescer) add(b *vector.Batch, needsOriginal bool) error {
 
 // batch returns the buffered rows.
 func (f *batchCoalescer) batch() *vector.Batch {
-	f.from.Attach(f.offsets.N, &f.originals)
+	f.from.Attach(&f.offsets, &f.originals)
 	f.rows.From, f.rows.Index = &f.from, nil
 	return &f.rows
 }

@@ -76,7 +76,7 @@ func (in *Inbound) decodeRows(h frame.Header, body []byte, buf *Buffers) (_ *vec
 	in.codec.Read(cols, b, len(in.e.Use))
 	offsets, originals := &buf.offsets, &buf.originals
 	if h.Flags&frame.HasOrigins != 0 {
-		vector.ReadColumn(cols, offsets, vector.Type{Width: 8})
+		vector.ReadColumn(cols, offsets, in.x.offsetType(h))
 	} else {
 		offsets.Repeat(&vector.Vector{N: []int64{-1}}, cols.Rows())
 	}
@@ -95,7 +95,7 @@ func (in *Inbound) decodeRows(h frame.Header, body []byte, buf *Buffers) (_ *vec
 	if err := cols.Close(); err != nil {
 		return nil, errs.E(errs.Corrupt, "read rows", "from %s: %w", in.e.From, err)
 	}
-	from.Attach(offsets.N, originals)
+	from.Attach(offsets, originals)
 	b.From = from
 	return b, nil
 }

@@ -99,6 +99,12 @@ func (x *Exchange) codec(e *planner.Edge, use []bool) vector.Codec {
 	return vector.NewCodec(x.Slice.Plan.Schemas[e.Schema].Fields, use)
 }
 
+// offsetType returns the type of a frame's offsets. They include their lines (see vector.Batch.Detach), unless the peer may
+// be a node of release 0.5.
+func (x *Exchange) offsetType(h frame.Header) vector.Type {
+	return vector.Type{Width: 8, Wide: h.Flags&frame.HasRaw != 0 && x.Slice.Plan.Version >= 6}
+}
+
 func (x *Exchange) schemaHash(e *planner.Edge) uint64 {
 	return SchemaHash(new(x.Slice.Plan.Schemas[e.Schema]))
 }

@@ -84,13 +84,14 @@ func (o *Outbound) Encode(b *vector.Batch, buf *Buffers) ([]byte, error) {
 		}
 	}
 	size := frame.HeaderSize + len(fileNames) + b.Len*12*(len(o.codec)+1) + len(originals.Data)
+	size += 8 * len(offsets.Hi)
 	for _, v := range b.Cols {
 		if v != nil {
 			size += v.TextSize(nil)
 		}
 	}
 	f := append(frame.Append(make([]byte, 0, size), h), fileNames...)
-	f = append(o.codec.Append(f, b), vector.Cast[byte](offsets.N)...)
+	f = vector.AppendColumn(o.codec.Append(f, b), offsets, o.x.offsetType(h))
 	if raw {
 		f = vector.AppendColumn(f, originals, vector.Type{Kind: vector.Text})
 		if o.layouts != nil {

@@ -159,6 +159,7 @@ type Chunk struct {
 	Data *[]byte
 	// Padding is the number of bytes at the end of Data that are not records. A stream needs them for its checksums.
 	Padding int
+	cursor  lineCursor
 
 	Columns *ColumnReader
 	Parts   []format.ColumnPart

@@ -25,6 +25,7 @@ type TextReader struct {
 	openNotes   []string // notes from opening the split; see notes
 	lateNotes   *format.LateNotes
 	footer      footer
+	line        int         // of the next chunk in the text, from 1; 0 if the lines are unknown
 	span        *RecordSpan // set if the reader is restricted to a range with a RangeStart
 }
 
@@ -95,6 +96,7 @@ func (s *TextReader) restrictTo(ctx context.Context, part Split) error {
 	if part.From <= c.off && part.Start.Mode != StartAtOffset { // the range includes the end of the header
 		return nil
 	}
+	s.line = 0 // Counting the earlier lines would make each range read the file from its start.
 	// Start one byte early. If a record starts exactly at the start of the range, the line break that ends the
 	// previous record is in that byte.
 	before := part.From - 1
@@ -161,6 +163,9 @@ func (s *TextReader) open(opts *plan.ReadOptions, path string) error {
 		return err
 	}
 	s.chunks = newChunker(in, s.description.Text, s.text.Base, &s.in.buffers)
+	if s.text.Lines != nil && !s.description.reshaped && readsFiles(s.in.Block.Block) {
+		s.line = 1 + countLines(in.head.Data[:s.description.Start])
+	}
 	s.openNotes, s.lateNotes = append(s.text.Notes, s.description.Notes...), &s.text.LateNotes
 	return nil
 }
@@ -192,6 +197,10 @@ func (s *TextReader) next(context.Context) (Chunk, error) {
 	}
 	if err := s.in.checkDoubts(s.lateNotes.Doubts()); err != nil {
 		return Chunk{}, err
+	}
+	if !atEOF && s.line > 0 {
+		c.cursor = lineCursor{line: s.line, inFile: *s.text.Lines}
+		s.line += countLines(*data)
 	}
 	if !atEOF {
 		return c, nil

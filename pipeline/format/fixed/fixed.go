@@ -33,7 +33,8 @@ const (
 // Convert is a plaintext.Extra.
 func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io.Reader, error) {
 	in := bufio.NewReaderSize(file, headSize)
-	c := &converter{lines: bufio.NewScanner(in)}
+	t.Lines = &plaintext.LineMap{}
+	c := &converter{text: t, lines: bufio.NewScanner(in)}
 	c.lines.Buffer(nil, maxLine)
 	for _, w := range opts.Widths {
 		c.end += w
@@ -70,6 +71,7 @@ func Convert(t *plaintext.Text, file plaintext.File, opts *plan.ReadOptions) (io
 // converter splits lines into fields and writes them as CSV.
 type converter struct {
 	layout
+	text       *plaintext.Text
 	lines      *bufio.Scanner
 	lineNumber int
 	end        int // end of the last column; 0 if the widths were detected
@@ -106,6 +108,7 @@ func (c *converter) next(dst []byte) ([]byte, error) {
 			}
 		}
 		c.checkShift()
+		c.text.Lines.Add(c.text.InputLines.Find(c.lineNumber))
 		for i, f := range c.fields {
 			if i > 0 {
 				dst = append(dst, ',')

@@ -28,6 +28,7 @@ const separators = ",;|\t"
 type cropper struct {
 	in          *bufio.Reader
 	options     *plan.TableOptions
+	lines       *LineMap
 	lineNumber  int // number of the last line read
 	quotedLines int // lines since the current quoted field started; 0 outside a quoted field
 
@@ -45,7 +46,7 @@ type heldRecord struct {
 
 // crop removes the lines above and below the table.
 func (t *Text) crop(options *plan.TableOptions) error {
-	c := &cropper{in: bufio.NewReader(t.Reader), options: options, lateNotes: &t.LateNotes}
+	c := &cropper{in: bufio.NewReader(t.Reader), options: options, lines: t.Lines, lateNotes: &t.LateNotes}
 	if options.SkipFooter != nil {
 		c.footerRecords = *options.SkipFooter
 	}
@@ -112,7 +113,9 @@ func (c *cropper) next(dst []byte) ([]byte, error) {
 	case !c.options.HasRow(c.lineNumber):
 		c.held = held[:start]
 		return dst, nil
-	case c.footerRecords == 0:
+	}
+	c.lines.Add(c.lineNumber)
+	if c.footerRecords == 0 {
 		c.held = held[:0]
 		return append(dst, held...), nil
 	}

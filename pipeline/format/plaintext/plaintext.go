@@ -31,6 +31,9 @@ type Text struct {
 	Notes []string
 	// Unchanged is true if the text is byte-for-byte identical to the file.
 	Unchanged bool
+	// Lines gives the lines their numbers in the file. It grows while the text is read. A converter finds it nil, and sets
+	// it if it knows the numbers. InputLines is that of the converter's input.
+	Lines, InputLines *LineMap
 
 	// Unpacked is true if an Extra decompresses the file.
 	Unpacked bool
@@ -112,6 +115,7 @@ func OpenLive(r io.Reader, opts *plan.ReadOptions) (*Text, error) {
 func openText(t *Text, r io.Reader, opts *plan.ReadOptions) (*Text, error) {
 	in := bufio.NewReaderSize(r, headSize)
 	file := File{Reader: in, RandomAccess: readerAt(r)}
+	t.Lines = &LineMap{}
 	var err error
 	if opts.SourceFormat != "xlsx" { // a workbook is not text until it is converted
 		if err = t.open(in, file, opts); err == nil && opts.Crops() {
@@ -121,6 +125,7 @@ func openText(t *Text, r io.Reader, opts *plan.ReadOptions) (*Text, error) {
 	}
 	if err == nil && opts.SourceFormat != "" {
 		t.Base, t.Unchanged = 0, false
+		t.Lines, t.InputLines = nil, t.Lines
 		t.Reader, err = t.applyExtra("format", opts.SourceFormat, file, opts)
 	}
 	if err != nil {

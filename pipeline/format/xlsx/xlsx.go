@@ -83,6 +83,7 @@ func Convert(t *plaintext.Text, in plaintext.File, opts *plan.ReadOptions) (io.R
 	if len(names) == 0 {
 		c.nameByPosition()
 	}
+	t.Lines = &plaintext.LineMap{}
 	return plaintext.Records(c.appendLine), nil
 }
 
@@ -207,6 +208,7 @@ func (c *converter) appendLine(dst []byte) ([]byte, error) {
 		c.lastRecord = r
 	}
 	c.nameColumnsOf(r)
+	c.text.Lines.Add(r.number)
 	separator := byte('{')
 	for i := range c.columns {
 		v, col := r.at(i), &c.columns[i]

@@ -232,8 +232,8 @@ func TestCastRejects(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", out["out.csv"], want)
 	}
 	want := []string{
-		`"kind":"step","field":"who","step":"cast","source":"people","offset":15,"error":"who: cannot convert \"2024-02-30\" to a time","original":"2024-02-30,1,"`,
-		`"kind":"step","field":"nick","step":"cast","source":"people","offset":48,"error":"nick: cannot convert \"x\" to a number","original":"2024-02-29 10:00:00+02:00,3,x"`,
+		`"kind":"step","field":"who","step":"cast","source":"people","offset":15,"line":2,"error":"who: cannot convert \"2024-02-30\" to a time","original":"2024-02-30,1,"`,
+		`"kind":"step","field":"nick","step":"cast","source":"people","offset":48,"line":4,"error":"nick: cannot convert \"x\" to a number","original":"2024-02-29 10:00:00+02:00,3,x"`,
 	}
 	lines := strings.Split(strings.TrimSpace(out["bad.jsonl"]), "\n")
 	if len(lines) != 2 {

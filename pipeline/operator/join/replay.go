@@ -126,7 +126,7 @@ func (r *replayResults) loadBatch(p *replayWorker, b *bufferedBatch) (leftRows, 
 	n, list := len(stored.Cols)-2, p.origins.List
 	p.origins = b.origins
 	p.origins.List = list
-	p.origins.Attach(stored.Cols[n].N, stored.Cols[n+1])
+	p.origins.Attach(stored.Cols[n], stored.Cols[n+1])
 	in := &vector.Batch{Cols: stored.Cols[:n], Len: stored.Len, From: &p.origins}
 	return leftRows{&operator.Progress{Batch: in, Number: b.firstRowNumber}, int64(b.position)}, nil
 }
