@@ -127,7 +127,7 @@ func (t *attempt) run(ctx context.Context, assignment *apiv1.SliceAssignment) {
 		if saveErr := t.Update(func(r *workload.Record) {
 			r.Exit = exit
 			if r.Fail == nil && exit.Reason == keeper.ReasonFailed {
-				r.Fail = &slicechan.Fail{Kind: errs.KindOf(err).String(), Message: err.Error(), Hint: errs.HintOf(err)}
+				r.Fail = slicechan.FailWith(err)
 			}
 		}); saveErr != nil {
 			t.log.Error("failed to save attempt record", "err", saveErr)

@@ -139,7 +139,7 @@ func diskUsage(dir string) (map[string]int64, error) {
 		out[attempt] += st.Blocks * 512
 	}
 	ignorable := func(err error) bool {
-		return err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH)
+		return err == nil || errs.IsAny(err, fs.ErrNotExist, syscall.ESRCH)
 	}
 	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {

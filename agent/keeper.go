@@ -34,7 +34,7 @@ func (a *Agent) retryKeeper(ctx context.Context, op string, fn func() error) err
 	b := retry.Jittered(a.cfg.TimeScale.Apply(5*time.Millisecond), a.cfg.TimeScale.Apply(time.Second))
 	for {
 		err := fn()
-		if err == nil || ctx.Err() != nil || !errors.Is(err, errs.Unavailable) && !errors.Is(err, errs.Timeout) {
+		if err == nil || ctx.Err() != nil || !errs.IsTransient(err) {
 			return err
 		}
 		a.cfg.Log.Warn("keeper request failed; will retry", "what", op, "err", err)

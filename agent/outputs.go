@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"github.com/runink/runink/agent/statedisk"
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/slice/keeper"
@@ -90,7 +90,7 @@ func (t *attempt) upload(ctx context.Context, herd string, output int, p slicech
 	if err != nil {
 		return err
 	}
-	if got := "sha256:" + hex.EncodeToString(h.Sum(nil)); got != p.Digest || n != p.Bytes {
+	if got := blobdir.Digest(h); got != p.Digest || n != p.Bytes {
 		return errs.E(errs.Corrupt, "store output "+p.Block, "the slice reported %d bytes with digest %s, but its file has %d bytes with digest %s", p.Bytes, p.Digest, n, got)
 	}
 	// Skip the upload if the control plane recently had the blob. The control plane checks that it still has the
@@ -164,7 +164,7 @@ func (u *partUpload) send(ctx context.Context, content io.ReaderAt) error {
 		offset = 0
 	}
 	_, err = uploadBlob(ctx, api, content, &apiv1.UploadBlobRequest{Digest: p.Digest, Size: p.Bytes, Offset: offset, Herd: u.herd})
-	u.fromStart = errors.Is(err, errs.Conflict) || errors.Is(err, errs.Corrupt)
+	u.fromStart = errs.IsAny(err, errs.Conflict, errs.Corrupt)
 	if errors.Is(err, errs.Corrupt) { // The replica's partial upload is corrupt. Retry.
 		return errs.E(errs.Unavailable, "", "%w", err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -56,9 +57,7 @@ func (t *peerTable) update(d *apiv1.DesiredState) []*apiv1.Peer {
 		t.unlisted = nil
 		return d.Peers
 	}
-	if t.unlisted == nil {
-		t.unlisted = map[*apiv1.Peer]time.Time{}
-	}
+	mapsx.Init(&t.unlisted)
 	for _, p := range previous {
 		t.unlisted[p] = time.Now()
 	}

@@ -74,7 +74,7 @@ func (t *attempt) load() error {
 	for {
 		var n workload.Record
 		err := dec.Decode(&n)
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		if errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF) {
 			break
 		}
 		if err != nil {

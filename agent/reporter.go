@@ -1,13 +1,13 @@
 package agent
 
 import (
-	"maps"
-	"slices"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/wake"
 )
 
 // reporter holds the latest status of every attempt, and tracks which statuses the leader has not acknowledged. Each
@@ -41,18 +41,12 @@ func (r *reporter) put(id string, s *apiv1.SliceStatus) {
 }
 
 func (r *reporter) notify() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	wake.Up(r.wake)
 }
 
 // skipDelay makes the session send pending statuses without the batching delay.
 func (r *reporter) skipDelay() {
-	select {
-	case r.urgent <- struct{}{}:
-	default:
-	}
+	wake.Up(r.urgent)
 }
 
 // status returns the latest status of an attempt, or nil.
@@ -76,8 +70,7 @@ func (r *reporter) snapshot() []*apiv1.SliceStatus {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := make([]*apiv1.SliceStatus, 0, len(r.statuses))
-	for _, id := range slices.Sorted(maps.Keys(r.statuses)) {
-		s := r.statuses[id]
+	for id, s := range mapsx.Sorted(r.statuses) {
 		phase := s.Phase
 		if phase == "exited" {
 			phase = "running"

@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/internal/node/nfsdaemon"
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/wake"
 	"github.com/runink/runink/slice/keeper"
 )
 
@@ -77,7 +78,7 @@ func (a *Agent) maintainSession(ctx context.Context) error {
 		switch {
 		case errors.As(err, new(nodeChange)):
 			a.cfg.OnState("waiting", "for a new session, because "+err.Error())
-		case errors.Is(err, errs.Fenced) || errors.Is(err, errs.Denied):
+		case errs.IsAny(err, errs.Fenced, errs.Denied):
 			a.cfg.OnState("refused", err.Error())
 		default:
 			a.cfg.OnState("no session", err.Error())
@@ -506,10 +507,7 @@ func (s *session) renewLease(ctx context.Context, ack *apiv1.HeartbeatAck) error
 		return err
 	}
 	s.a.connected.CompareAndSwap(nil, new(time.Now()))
-	select {
-	case s.renewed <- struct{}{}:
-	default:
-	}
+	wake.Up(s.renewed)
 	s.mu.Lock()
 	first := !s.ready
 	s.ready = true

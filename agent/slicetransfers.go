@@ -89,7 +89,7 @@ func (s *sliceTransfers) finish(ctx context.Context, id uint64, cause error) {
 	}
 	answer := &slicechan.Transfer{ID: id, Done: true}
 	if cause != nil {
-		answer.Fail = &slicechan.Fail{Kind: errs.KindOf(cause).String(), Message: cause.Error(), Hint: errs.HintOf(cause)}
+		answer.Fail = slicechan.FailWith(cause)
 	}
 	if err := s.conn.Send(slicechan.Down{Transfer: answer}); err != nil && !workload.IsSocketClosed(err) {
 		s.log.Warn("cannot answer a transfer", "err", s.killOnError(ctx, err))

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -36,7 +35,7 @@ func (t *attempt) requestToken(ctx context.Context, up *slicechan.Up, limit *rat
 	if err != nil {
 		// Denied is not reported as a refusal. It means that the attempt is being stopped, which is not the slice's
 		// fault.
-		refused := errors.Is(err, errs.Invalid) || errors.Is(err, errs.NotFound)
+		refused := errs.IsAny(err, errs.Invalid, errs.NotFound)
 		return &slicechan.Token{Seq: up.Seq, Error: err.Error(), Hint: errs.HintOf(err), Refused: refused}
 	}
 	return &slicechan.Token{Seq: up.Seq, JWT: resp.GetJwt(), TTL: resp.GetLife().AsDuration()}

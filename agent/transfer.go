@@ -98,7 +98,7 @@ func (c *blobClient) downloadFromControlNode(ctx context.Context, dst *download)
 func (c *blobClient) PutTemporary(ctx context.Context, log *slog.Logger, herd string, f *os.File, digest string, size int64, onStall func(error)) error {
 	return c.node.Retry(ctx, log, "store checkpoint blob", func(ctx context.Context) error {
 		err := c.putTemporaryOnce(ctx, f, &apiv1.DirectBlobRequest{Digest: digest, Size: size, Herd: herd, Passing: true})
-		if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) {
+		if errs.IsAny(err, errs.Exhausted, errs.Unavailable) {
 			onStall(err)
 		}
 		return err
@@ -133,7 +133,7 @@ func uploadBlob(ctx context.Context, api apiv1.ArtifactServiceClient, f io.Reade
 	m := head
 	for {
 		n, err := io.ReadFull(r, buf)
-		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		if err != nil && !errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF) {
 			return nil, err
 		}
 		m.Data = buf[:n]

@@ -33,15 +33,14 @@ func (a *Agent) batchJobs() (all []*job.Job) {
 
 // The methods below implement the parts of workload.Attempt that only workloads use.
 
-func (t *attempt) ID() string                 { return t.id }
-func (t *attempt) Dir() string                { return t.dir }
-func (t *attempt) Log() *slog.Logger          { return t.log }
-func (t *attempt) Adopted() bool              { return !t.createdHere }
-func (t *attempt) Confirmed() <-chan struct{} { return t.confirmed }
-func (t *attempt) Superseded() bool           { return t.superseded.Load() }
-func (t *attempt) Done() <-chan struct{}      { return t.done }
-func (t *attempt) MarkFetched()               { t.times.fetched.mark() }
-func (t *attempt) MarkLaunched()              { t.times.launched.mark() }
+func (t *attempt) ID() string            { return t.id }
+func (t *attempt) Dir() string           { return t.dir }
+func (t *attempt) Log() *slog.Logger     { return t.log }
+func (t *attempt) Adopted() bool         { return !t.createdHere }
+func (t *attempt) Superseded() bool      { return t.superseded.Load() }
+func (t *attempt) Done() <-chan struct{} { return t.done }
+func (t *attempt) MarkFetched()          { t.times.fetched.mark() }
+func (t *attempt) MarkLaunched()         { t.times.launched.mark() }
 
 func (t *attempt) Record() workload.Record {
 	t.mu.Lock()

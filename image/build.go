@@ -8,15 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/arch"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/slurm/job"
@@ -216,8 +215,8 @@ func (m *Manifest) addIPXE(ctx context.Context, kind Kind, o Options) (map[strin
 	}
 	m.IPXE = &Package{Lock: x.Lock, Locked: x.Locked}
 	m.Inputs = append(m.Inputs, x.deb)
-	for _, name := range slices.Sorted(maps.Keys(x.files)) {
-		m.Inputs = append(m.Inputs, fileOf(name, x.files[name]))
+	for name, content := range mapsx.Sorted(x.files) {
+		m.Inputs = append(m.Inputs, fileOf(name, content))
 	}
 	return x.files, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/extension"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 const opExtension = "build extension"
@@ -114,7 +115,7 @@ func (r *recipe) manifest(set *moduleSet) (*extension.Manifest, error) {
 			m.Needs = append(m.Needs, needed.Name)
 		}
 		if i >= len(r.Modules) {
-			m.Devices = slices.DeleteFunc(slices.Clone(set.chosen[m.Name].Aliases), func(a string) bool { return !strings.Contains(a, ":") })
+			m.Devices = slicesx.Filter(set.chosen[m.Name].Aliases, func(a string) bool { return strings.Contains(a, ":") })
 			if len(m.Devices) == 0 {
 				return nil, errs.E(errs.Invalid, opExtension, "driver %s has no device aliases", name).WithHint("list it under modules")
 			}

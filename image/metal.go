@@ -5,11 +5,12 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // metalDrivers lists the drivers in the metal image, grouped by purpose. Each path is a module (.ko) or an entire
@@ -117,8 +118,7 @@ func writeModulesFirmware(w io.Writer, mods []Module) error {
 // these aliases in their soft dependencies.
 func (k *Kernel) cryptoAliases(files map[string]string) (map[string]string, error) {
 	moduleByAlias := map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		file := files[name]
+	for name, file := range mapsx.Sorted(files) {
 		if path.Dir(filepath.ToSlash(file)) != "kernel/crypto" {
 			continue
 		}

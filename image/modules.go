@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/kmod"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
@@ -55,8 +56,8 @@ var moduleGroups = map[kmod.Group][]string{
 // into the kernel. groups[i] is the group of lines[i].
 func groupedModules(mods []Module) (groups []kmod.Group, lines []string) {
 	byName := modulesByName(mods)
-	for _, g := range slices.Sorted(maps.Keys(moduleGroups)) {
-		for _, line := range moduleGroups[g] {
+	for g, value := range mapsx.Sorted(moduleGroups) {
+		for _, line := range value {
 			if _, ok := byName[strings.Fields(line)[0]]; ok {
 				groups, lines = append(groups, g), append(lines, line)
 			}

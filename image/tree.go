@@ -11,6 +11,7 @@ import (
 	"github.com/u-root/mkuimage/cpio"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Tree is the content of an initramfs: files, directories, links and devices, each with an explicit mode. The owner
@@ -28,9 +29,7 @@ func (t *Tree) add(name string, r cpio.Record) error {
 	if _, ok := t.records[clean]; ok {
 		return errs.E(errs.Exists, "add to initramfs", "the path already exists").WithField(name)
 	}
-	if t.records == nil {
-		t.records = map[string]cpio.Record{}
-	}
+	mapsx.Init(&t.records)
 	r.Name = clean
 	t.records[clean] = r
 	return nil

@@ -62,10 +62,7 @@ func readOnlyError(path string) *errs.Error {
 
 // Fresh drops the kernel's buffer cache for the disk.
 func (d exclusiveDisk) Fresh() error {
-	if err := unix.IoctlSetInt(int(d.Fd()), unix.BLKFLSBUF, 0); err != nil {
-		return errs.E(errs.Internal, "flush the disk's cache", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "flush the disk's cache", unix.IoctlSetInt(int(d.Fd()), unix.BLKFLSBUF, 0))
 }
 
 // rereadPartitionTable makes the kernel reload the disk's partition table.

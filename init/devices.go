@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/extension"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // driverLoader loads the drivers for the machine's devices, based on each device's modalias. It is used only in a
@@ -159,7 +159,7 @@ func pciDevices(sys string) ([]pciDevice, error) {
 
 // withoutDriver returns the devices that have no driver bound and no matching driver in the image.
 func (d *driverLoader) withoutDriver(devices []pciDevice) []pciDevice {
-	return slices.DeleteFunc(slices.Clone(devices), func(p pciDevice) bool {
+	return slicesx.Without(devices, func(p pciDevice) bool {
 		return p.hasDriver || len(d.aliases.modules(p.alias)) > 0
 	})
 }
@@ -240,7 +240,7 @@ func (d *driverLoader) receive(buf []byte) (n int, fromKernel bool, err error) {
 	var recvErr error
 	err = raw.Read(func(fd uintptr) bool {
 		n, from, recvErr = unix.Recvfrom(int(fd), buf, 0)
-		return !errors.Is(recvErr, unix.EAGAIN) && !errors.Is(recvErr, unix.EINTR)
+		return !errs.IsAny(recvErr, unix.EAGAIN, unix.EINTR)
 	})
 	sender, ok := from.(*unix.SockaddrNetlink)
 	return n, ok && sender.Pid == 0, cmp.Or(err, recvErr)

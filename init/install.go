@@ -273,10 +273,7 @@ func hasInstallArchive() bool {
 
 // removeInstallArchive deletes the installation archive that was loaded with the initramfs, to free its memory.
 func removeInstallArchive() error {
-	if err := os.RemoveAll("/" + filepath.Dir(nodedisk.BootDir)); err != nil {
-		return errs.E(errs.Internal, "free the install archive", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "free the install archive", os.RemoveAll("/"+filepath.Dir(nodedisk.BootDir)))
 }
 
 // openMedium finds the source that this machine booted from: either an archive loaded with the initramfs, or a

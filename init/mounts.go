@@ -112,8 +112,5 @@ func (m *machine) configureKernel(context.Context) error {
 	}
 	// MPI libraries lock their buffers in memory. Locked memory is charged to the job's cgroup, and pipelines get a
 	// small limit.
-	if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}); err != nil {
-		return errs.E(errs.Internal, "raise the locked memory limit", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "raise the locked memory limit", unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}))
 }

@@ -59,7 +59,7 @@ func (m *machine) reportNetbootExit(dir, exitDescription string) {
 
 // setNetbootFailed sets the service's status to failed, with the given error.
 func (m *machine) setNetbootFailed(dir string, cause error) {
-	status := nodecfg.Status{State: nodecfg.StateFailed, Message: cause.Error(), Hint: errs.HintOf(cause)}
+	status := nodecfg.Failed(cause)
 	if err := nodecfg.WriteStatus(dir, netbootComponent, status); err != nil {
 		m.log.Error("cannot write component status", "name", netbootComponent, "err", err)
 	}

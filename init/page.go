@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
 )
 
 const (
@@ -85,9 +86,7 @@ func (m *machine) paintStatusPage(ctx context.Context) (err error) {
 			}
 			lastPage, paintedAt = page, time.Now()
 		}
-		select {
-		case <-time.After(2 * time.Second):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 2*time.Second) != nil {
 			return nil
 		}
 	}

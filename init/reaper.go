@@ -22,7 +22,6 @@ type reaper struct {
 	chld     chan os.Signal
 	stop     chan struct{}
 	children map[int]*child // owned by the run goroutine
-	orphans  int            // number of reaped processes that were not started here; owned by the run goroutine
 }
 
 // A child is a process started by the reaper. done is closed after status is set.
@@ -81,8 +80,7 @@ func (r *reaper) collect() {
 			return // ECHILD means no children; pid 0 means that none has exited
 		}
 		c := r.children[pid]
-		if c == nil {
-			r.orphans++
+		if c == nil { // an orphan
 			continue
 		}
 		delete(r.children, pid)

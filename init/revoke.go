@@ -36,7 +36,7 @@ func (m *machine) revoke(mayReboot bool) (mustReboot bool) {
 	}
 	mustReboot, err := m.writeRevocations(efi.Machine(), mayReboot)
 	if err != nil {
-		s := nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err)}
+		s := nodecfg.Failed(err)
 		m.con.printLine(statusLine(nodecfg.RevocationStatus, s))
 		if err := nodecfg.WriteStatus(nodecfg.StatusDir, nodecfg.RevocationStatus, s); err != nil {
 			m.log.Error("cannot write the revocation status", "err", err)

@@ -20,6 +20,7 @@ import (
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/nodedisk"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // mountScratch creates nodecfg.ScratchDir on the drives in runink.scratch. A drive that is missing or holds other
@@ -61,7 +62,7 @@ func (m *machine) mountScratch(ctx context.Context) error {
 // offeredBy returns the drives that one entry of runink.scratch offers.
 func offeredBy(disks []disk, selector string) ([]disk, error) {
 	if selector == nodecfg.AllNVMe {
-		return slices.DeleteFunc(slices.Clone(disks), func(d disk) bool { return d.partName != "" || !strings.HasPrefix(d.name, "nvme") }), nil
+		return slicesx.Without(disks, func(d disk) bool { return d.partName != "" || !strings.HasPrefix(d.name, "nvme") }), nil
 	}
 	d, err := pickDisk(disks, "runink.scratch", selector)
 	if err != nil {

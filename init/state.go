@@ -266,10 +266,7 @@ func formatIfNeeded(dev *os.File, name string, class diskClass, logInfo func(msg
 	} else {
 		logInfo("formatting the state disk", "name", name, "bytes", size)
 	}
-	if err := formatDisk(dev, size); err != nil {
-		return errs.Wrap("format the state disk "+name, err)
-	}
-	return nil
+	return errs.Wrap("format the state disk "+name, formatDisk(dev, size))
 }
 
 // formatDisk writes the file system and then the second label sector, both with the UUID from the intent label. See
@@ -351,8 +348,5 @@ func createStateDirs(state, node, generation string) error {
 	if _, err := rand.Read(id[:]); err != nil {
 		return errs.E(errs.Internal, op, "%w", err)
 	}
-	if err := fsx.WriteFileAtomic(generation, []byte(hex.EncodeToString(id[:])+"\n"), 0o600); err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, op, fsx.WriteFileAtomic(generation, []byte(hex.EncodeToString(id[:])+"\n"), 0o600))
 }

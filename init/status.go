@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
 )
 
 // watchStatus prints a line whenever a component's status changes, and a summary line whenever the node's overall
@@ -45,9 +47,7 @@ func (m *machine) watchStatus(ctx context.Context, services []*service) {
 		if !strings.HasPrefix(lastSummary, string(nodecfg.StateReady)) {
 			delay = 100 * time.Millisecond
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, delay) != nil {
 			return
 		}
 	}
@@ -64,8 +64,8 @@ func statusLine(name string, s nodecfg.Status) string {
 	if s.Message != "" {
 		b.WriteString(": " + s.Message)
 	}
-	for _, k := range slices.Sorted(maps.Keys(s.Detail)) {
-		b.WriteString(" " + k + "=" + s.Detail[k])
+	for k, value := range mapsx.Sorted(s.Detail) {
+		b.WriteString(" " + k + "=" + value)
 	}
 	if s.Hint != "" {
 		b.WriteString("; what to do: " + s.Hint)

@@ -6,6 +6,7 @@ import "embed"
 
 // Source contains the source files of the packages that the slice runtime imports.
 //
-//go:embed blobdir checkpoint egress errs fault filearchive fsx heap/pages llmhost pause plan retry running slicechan spell trust/seal types units
+//go:embed blobdir checkpoint egress errs fault filearchive fsx heap/pages lazyregexp llmhost mapsx pause plan retry running
+//go:embed slicechan slicesx spell trust/seal types units wake
 //go:embed data/annotation data/csvrow data/deadletter data/logicaltype data/member data/pii data/quality data/table
 var Source embed.FS

@@ -34,8 +34,8 @@ func addJobDevice(sliceHandle *netlink.Handle, l *Link) error {
 	}
 	_, mac := linkMACs(l.Address)
 	device := &netlink.Vxlan{
-		LinkAttrs: netlink.LinkAttrs{Name: SliceDevice, MTU: MTU - vxlanOverhead, HardwareAddr: mac},
-		VxlanId:   1, Port: vxlanPort, SrcAddr: l.Address.AsSlice(),
+		Name: SliceDevice, MTU: MTU - vxlanOverhead, HardwareAddr: mac,
+		VxlanId: 1, Port: vxlanPort, SrcAddr: l.Address.AsSlice(),
 	}
 	if err := sliceHandle.LinkAdd(device); err != nil {
 		return fmt.Errorf("create the job's IPv4 device (requires the kernel module vxlan): %w", err)

@@ -121,7 +121,7 @@ func (n *Namespace) connect(sliceHandle *netlink.Handle, l *Link) error {
 		device = jobOverlayDevice
 	}
 	veth := &netlink.Veth{
-		LinkAttrs:        netlink.LinkAttrs{Name: l.HostIf, MTU: MTU, HardwareAddr: hostMAC},
+		Name: l.HostIf, MTU: MTU, HardwareAddr: hostMAC,
 		PeerName:         device,
 		PeerHardwareAddr: sliceMAC,
 		PeerMTU:          MTU,

@@ -3,11 +3,13 @@
 package netpol
 
 import (
+	"errors"
 	"net/netip"
 	"os"
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl"
 )
 
@@ -161,4 +163,16 @@ func lastHandshake(t *testing.T, s *testNode) (unixNano int64) {
 		return err
 	})
 	return unixNano
+}
+
+// Delete removes the device and its routes.
+func (w *WireGuard) Delete() error {
+	err := netlink.LinkDel(w.link)
+	for _, p := range []netip.Prefix{w.cfg.Cluster, w.cfg.Node} {
+		r := &netlink.Route{Dst: ipnet(p), Type: unix.RTN_UNREACHABLE, LinkIndex: loIndex}
+		if e := netlink.RouteDel(r); e != nil && !errors.Is(e, unix.ESRCH) {
+			err = errors.Join(err, e)
+		}
+	}
+	return errors.Join(err, w.ctl.Close())
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Policy manages the loaded nftables table. It is safe for concurrent use, but only one process at a time may have a
@@ -146,7 +147,7 @@ func (p *Policy) OpenDaemonPorts(ports []uint16) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.daemonPorts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.daemonPorts, ports))))
+	p.daemonPorts = slicesx.Distinct(p.daemonPorts, ports)
 	chain := &nftables.Chain{Table: table(), Name: chainDaemons}
 	p.conn.FlushChain(chain)
 	for _, port := range p.daemonPorts {

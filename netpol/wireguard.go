@@ -18,12 +18,6 @@ import (
 // Key is a WireGuard private or public key.
 type Key [wgtypes.KeyLen]byte
 
-// NewKey generates a private key.
-func NewKey() (Key, error) {
-	k, err := wgtypes.GeneratePrivateKey()
-	return Key(k), err
-}
-
 // Public returns the public key for the private key k.
 func (k Key) Public() Key { return Key(wgtypes.Key(k).PublicKey()) }
 
@@ -98,7 +92,7 @@ func OpenWireGuard(cfg WireGuardConfig) (*WireGuard, error) {
 
 // addWireGuard creates a device. It returns ErrNoWireGuard if the kernel does not support WireGuard.
 func addWireGuard(name string) error {
-	err := netlink.LinkAdd(&netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: name, MTU: MTU}})
+	err := netlink.LinkAdd(&netlink.Wireguard{Name: name, MTU: MTU})
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return ErrNoWireGuard
 	}
@@ -110,18 +104,6 @@ const loIndex = 1
 
 // Close releases the handle and leaves the device configured.
 func (w *WireGuard) Close() error { return w.ctl.Close() }
-
-// Delete removes the device and its routes.
-func (w *WireGuard) Delete() error {
-	err := netlink.LinkDel(w.link)
-	for _, p := range []netip.Prefix{w.cfg.Cluster, w.cfg.Node} {
-		r := &netlink.Route{Dst: ipnet(p), Type: unix.RTN_UNREACHABLE, LinkIndex: loIndex}
-		if e := netlink.RouteDel(r); e != nil && !errors.Is(e, unix.ESRCH) {
-			err = errors.Join(err, e)
-		}
-	}
-	return errors.Join(err, w.ctl.Close())
-}
 
 // SetPeers replaces the device's peers and their routes. Unchanged peers are not touched, so their sessions
 // continue. Errors: Invalid if a peer's prefix is outside the cluster's prefix, is this node's own, or appears

@@ -90,3 +90,8 @@ func hasWireGuard() bool {
 	_ = netlink.LinkDel(l)
 	return true
 }
+
+func NewKey() (Key, error) {
+	k, err := wgtypes.GeneratePrivateKey()
+	return Key(k), err
+}

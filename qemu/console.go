@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 // Line is one line of console output.
@@ -148,8 +149,7 @@ func (c *Console) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change()
-	close(c.changed)
-	c.changed = make(chan struct{})
+	wake.All(&c.changed)
 }
 
 // Mark is a position in the console output.

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -155,7 +154,7 @@ func (p *Port) Serve(ctx context.Context, conn net.Conn) error {
 	cancel()
 	conn.Close()
 	wg.Wait()
-	if ctx.Err() != nil || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
+	if ctx.Err() != nil || errs.IsAny(err, io.EOF, net.ErrClosed) {
 		return nil
 	}
 	return err

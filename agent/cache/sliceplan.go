@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // SlicePlan holds the details of a slice's plan that the agent needs.
@@ -38,14 +38,12 @@ func (c *Cache) ReadPlan(digest string, members ...string) (SlicePlan, error) {
 	}
 	out := SlicePlan{Pipeline: p.Name}
 	for _, slice := range members {
-		at := slices.IndexFunc(p.Slices, func(s plan.Slice) bool { return s.Name == slice })
-		if at < 0 {
+		planned := p.FindSlice(slice)
+		if planned == nil {
 			return SlicePlan{}, fmt.Errorf("the plan does not contain slice %s", slice)
 		}
-		for _, name := range p.Slices[at].Blocks {
-			if !slices.Contains(out.Steps, name) {
-				out.Steps = append(out.Steps, name)
-			}
+		for _, name := range planned.Blocks {
+			out.Steps = slicesx.AppendNew(out.Steps, name)
 			if b := p.Find(name); b != nil && b.Metrics != nil {
 				out.Metrics = b.Metrics
 			}

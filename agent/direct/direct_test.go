@@ -54,7 +54,7 @@ func (n *testNode) start(t *testing.T, ca *pki.Authority, other Node) {
 	key := must(pki.NewKey())
 	cert := must(ca.IssueNode(pki.NodeNames{Name: n.Name}, key.Public(), time.Now()))
 	own := &tls.Certificate{Certificate: [][]byte{cert.Raw, ca.Cert().Raw}, PrivateKey: key}
-	server, client := pki.MutualTLS(func() ([]*x509.Certificate, error) { return []*x509.Certificate{ca.Root()}, nil }, func() (*tls.Certificate, error) { return own, nil },
+	server, client := pki.MutualTLS(func() ([]*x509.Certificate, error) { return []*x509.Certificate{ca.Chain[len(ca.Chain)-1]}, nil }, func() (*tls.Certificate, error) { return own, nil },
 		time.Now, func(pki.Identity, []*x509.Certificate) error { return nil })
 	n.Router = New(Config{TLS: client, NodeOf: func(netip.Addr) (Node, bool) { return other, true }, TimeScale: 100, Log: slog.New(slog.DiscardHandler)})
 	agent := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -140,9 +141,7 @@ func (h *Checks) checkPorts() error {
 	if err != nil {
 		return err
 	}
-	if h.ports == nil {
-		h.ports = map[string]bool{}
-	}
+	mapsx.Init(&h.ports)
 	maps.Copy(h.ports, active)
 	if down := slices.DeleteFunc(slices.Sorted(maps.Keys(h.ports)), func(port string) bool { return active[port] }); len(down) > 0 {
 		return fmt.Errorf("previously active RDMA ports are down: %s", strings.Join(down, ", "))

@@ -10,6 +10,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 const pciDevices = "sys/bus/pci/devices/"
@@ -33,9 +35,7 @@ type gpuChecker struct {
 func (m *GPUMonitor) check(ctx context.Context) {
 	m.GPUs.Scan()
 	c := &m.checker
-	if c.missed == nil {
-		c.missed = map[string]int{}
-	}
+	mapsx.Init(&c.missed)
 	cards := m.GPUs.cards()
 	for _, card := range cards {
 		if _, seen := c.missed[card.address]; !seen {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/slice/keeper"
 )
 
@@ -46,10 +47,7 @@ func (m *GPUMonitor) account(before, after map[string][]int32) {
 			if use == (gpuUse{}) {
 				continue
 			}
-			if m.state.Usage[id] == nil {
-				m.state.Usage[id] = map[int32]gpuUse{}
-			}
-			m.state.Usage[id][n] = use
+			mapsx.Inner(m.state.Usage, id)[n] = use
 		}
 	}
 }

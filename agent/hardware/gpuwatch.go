@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // nodeGPUs holds the GPU list in use and the error from the latest scan.
@@ -56,7 +58,7 @@ func (g *GPUs) list() []gpu {
 // cards returns the PCI cards behind the node's GPUs.
 func (g *GPUs) cards() []gpu {
 	if found := g.latestScan.Load(); found != nil {
-		return slices.DeleteFunc(slices.Clone(found.cards), func(card gpu) bool { return card.address == "" })
+		return slicesx.Without(found.cards, func(card gpu) bool { return card.address == "" })
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/slice/sandbox"
@@ -156,7 +157,7 @@ func userFiles(u *apiv1.User, namedGroups []*apiv1.Group, ownRoot bool) (files [
 		files = append(files, sandbox.File{Path: "/etc/passwd", Before: fmt.Sprintf("%s:x:%d:%d::%s:/bin/sh\n", u.Name, u.Uid, u.Gid, u.Home)})
 	}
 	groups := ""
-	for _, gid := range slices.Compact(slices.Sorted(slices.Values(append([]uint32{u.Gid}, u.Groups...)))) {
+	for _, gid := range slicesx.Distinct(append([]uint32{u.Gid}, u.Groups...)) {
 		if _, err := user.LookupGroupId(fmt.Sprint(gid)); err == nil && !ownRoot {
 			continue
 		}

@@ -3,12 +3,12 @@ package job
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // hostDirs notices when a shared directory of the host hangs, as it does while its file server is down. A launch would
@@ -31,9 +31,7 @@ func (h *hostDirs) lookUp(path string, resolve func(string)) <-chan struct{} {
 	if l := h.pending[path]; l != nil {
 		return l.done
 	}
-	if h.pending == nil {
-		h.pending = map[string]*pathLookup{}
-	}
+	mapsx.Init(&h.pending)
 	l := &pathLookup{time.Now(), make(chan struct{})}
 	h.pending[path] = l
 	go func() {
@@ -50,8 +48,8 @@ func (h *hostDirs) lookUp(path string, resolve func(string)) <-chan struct{} {
 func (h *hostDirs) check(timeout time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, path := range slices.Sorted(maps.Keys(h.pending)) {
-		if time.Since(h.pending[path].began) > timeout {
+	for path, lookup := range mapsx.Sorted(h.pending) {
+		if time.Since(lookup.began) > timeout {
 			return fmt.Errorf("the file system of %s does not answer", path)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/slice/sandbox"
@@ -28,9 +29,7 @@ func (t *Job) applyHostProfile(profile *apiv1.HostProfile, ls *keeper.LaunchSpec
 				return err
 			}
 		}
-		if !slices.Contains(h.Devices, device) {
-			h.Devices = append(h.Devices, device)
-		}
+		h.Devices = slicesx.AppendNew(h.Devices, device)
 	}
 	for _, path := range profile.Sockets {
 		switch info, err := os.Stat(path); {

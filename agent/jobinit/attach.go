@@ -10,6 +10,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/wake"
 )
 
 // outputPollInterval is how often the output file is polled for an attached caller. Polling is needed because the
@@ -36,8 +37,7 @@ func (c *console) changed() <-chan struct{} {
 func (c *console) notifyChanged() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	close(c.written)
-	c.written = make(chan struct{})
+	wake.All(&c.written)
 }
 
 // serveAttach streams the job's output starting at offset, and then sends the job's result.
@@ -61,10 +61,7 @@ func (s *Server) serveAttach(offset int64, c *lockedCaller) error {
 	if err := c.Send(&v1.StepOutput{Message: &v1.StepOutput_Attached{Attached: &v1.Attached{Offset: offset, Terminal: s.console.terminal != nil}}}); err != nil {
 		return err
 	}
-	select {
-	case s.console.attached <- struct{}{}:
-	default:
-	}
+	wake.Up(s.console.attached)
 	disconnected := make(chan error, 1)
 	go func() { disconnected <- s.console.forwardInput(c) }()
 	for ended := false; ; {

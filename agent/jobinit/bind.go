@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"os"
-	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job/cores"
 )
 
@@ -30,7 +30,7 @@ func (e environment) binder(g *v1.StepGrant, l *v1.StepLaunch) binder {
 			b.stepGPUs = append(b.stepGPUs, t.Gpus...)
 		}
 	}
-	b.stepGPUs = slices.Compact(slices.Sorted(slices.Values(b.stepGPUs)))
+	b.stepGPUs = slicesx.Distinct(b.stepGPUs)
 	// As in Slurm, bind by default only if the tasks use exactly the job's CPUs. A single task of a large job, such
 	// as mpirun's daemon, must be able to use all of the job's CPUs. If there are more tasks than CPUs, the kernel
 	// schedules the tasks.

@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job/cores"
 )
 
@@ -90,10 +91,7 @@ func (c *Children) start(p processSpec) (*child, error) {
 			return nil, err
 		}
 	}
-	if c.running == nil {
-		c.running = map[int]*child{}
-	}
-	c.running[pid] = &child{pid: pid, task: p.task, ended: make(chan struct{})}
+	mapsx.Set(&c.running, pid, &child{pid: pid, task: p.task, ended: make(chan struct{})})
 	return c.running[pid], nil
 }
 

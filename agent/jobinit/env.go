@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/cores"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -264,7 +265,7 @@ func (e environment) stepVars(g *v1.StepGrant, l *v1.StepLaunch) variables {
 	return v
 }
 
-func countDistinct(all []int32) int { return len(slices.Compact(slices.Sorted(slices.Values(all)))) }
+func countDistinct(all []int32) int { return len(slicesx.Distinct(all)) }
 
 // gpuVariableNames returns the variables that drivers use to select GPUs.
 func gpuVariableNames() iter.Seq[string] { return maps.Keys(cores.GPUVariables(cores.UpTo(1), false)) }

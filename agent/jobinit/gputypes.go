@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/cores"
 )
@@ -18,8 +19,8 @@ import (
 // gpuTypesOf returns the type of each GPU of a share in the order of a grant, or nil if some types are unknown.
 func gpuTypesOf(s *v1.JobShare) (types []string) {
 	counts := job.GPUsByType(s.Named)
-	for _, kind := range slices.Sorted(maps.Keys(counts)) {
-		types = append(types, slices.Repeat([]string{kind}, int(counts[kind]))...)
+	for kind, count := range mapsx.Sorted(counts) {
+		types = append(types, slices.Repeat([]string{kind}, int(count))...)
 	}
 	if len(types) != int(job.GPUs(s.Named)) {
 		return nil

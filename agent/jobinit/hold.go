@@ -7,6 +7,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/wake"
 )
 
 // allocation tracks the holders of a job that has no script. A holder is a connected command, such as salloc, that
@@ -26,10 +27,7 @@ func newAllocation(l *v1.JobLaunch) *allocation {
 }
 
 func (a *allocation) finishLastStep() {
-	select {
-	case a.finished <- struct{}{}:
-	default:
-	}
+	wake.Up(a.finished)
 }
 
 func (a *allocation) release(end *v1.JobEnd) {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
@@ -21,7 +22,7 @@ type limits map[int]uint64
 // extractLimits returns env without the variables that carry resource limits, and the limits parsed from them.
 func extractLimits(env []string) ([]string, limits) {
 	l, resources := limits{}, plain.Limits()
-	return slices.DeleteFunc(slices.Clone(env), func(e string) bool {
+	return slicesx.Without(env, func(e string) bool {
 		nameAndValue, isLimit := strings.CutPrefix(e, plain.LimitPrefix)
 		name, text, _ := strings.Cut(nameAndValue, "=")
 		if resource, known := resources[name]; isLimit && known {
@@ -84,7 +85,7 @@ func (l limits) forkExec(path string, args []string, attr *syscall.ProcAttr) (pi
 	maps.DeleteFunc(l, func(resource int, soft uint64) bool { return !unsafeForSelf(resource) || soft == unix.RLIM_INFINITY })
 	runtime.LockOSThread() // ptrace requests must come from the thread that started the child.
 	defer runtime.UnlockOSThread()
-	env := slices.DeleteFunc(slices.Clone(attr.Env), func(e string) bool { return strings.HasPrefix(e, taskPID) })
+	env := slicesx.Without(attr.Env, func(e string) bool { return strings.HasPrefix(e, taskPID) })
 	attr.Sys.Ptrace, attr.Env = true, append(env, taskPID+strings.Repeat(" ", pidDigits))
 	if pid, err = syscall.ForkExec(path, args, attr); err == syscall.EPERM {
 		attr.Sys.Ptrace, attr.Env = false, env

@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/cores"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -192,7 +193,7 @@ func (r *request) preferIdle(steps []int) {
 }
 
 func (r *request) chooseNodes() error {
-	r.NodeNames = slices.Compact(slices.Sorted(slices.Values(r.NodeNames)))
+	r.NodeNames = slicesx.Distinct(r.NodeNames)
 	var jobNodes []string
 	var otherShares []int32
 	for i, s := range r.job.Shares {
@@ -245,7 +246,7 @@ func (r *request) taskCounts(free []resources) []int32 {
 		return r.countRanks(free)
 	}
 	namedShares := r.allowed[:len(r.NodeNames)]
-	otherShares := slices.DeleteFunc(slices.Clone(r.allowed[len(namedShares):]), func(share int32) bool { return r.capacity(free[share]) == 0 })
+	otherShares := slicesx.Without(r.allowed[len(namedShares):], func(share int32) bool { return r.capacity(free[share]) == 0 })
 	if counts := r.spread(slices.Concat(namedShares, otherShares), free); counts != nil {
 		return counts
 	}
@@ -334,7 +335,7 @@ func (r *request) allocate(free []resources) (tasks []*v1.StepTask, taken []reso
 		cpus := min(len(f.cpus), int(n)*cpusPerTask)
 		taken[share] = resources{slices.Clone(f.cpus[:cpus]), slices.Clone(r.usableGPUs(*f)[:gpus]), r.memoryFor(n, *f), nil}
 		f.cpus, f.memory = f.cpus[cpus:], f.memory-taken[share].memory
-		f.gpus = slices.DeleteFunc(slices.Clone(f.gpus), func(gpu int32) bool { return slices.Contains(taken[share].gpus, gpu) })
+		f.gpus = slicesx.Without(f.gpus, func(gpu int32) bool { return slices.Contains(taken[share].gpus, gpu) })
 		for i := range n {
 			t := &v1.StepTask{Node: r.job.Shares[share].Node, Share: int32(share), Gpus: taken[share].gpus}
 			for k := range cpusPerTask { // With --overcommit, the assignment wraps around and tasks share CPUs.

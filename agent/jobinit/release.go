@@ -3,12 +3,11 @@ package jobinit
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
@@ -31,9 +30,9 @@ func (e environment) setReleaseVars(v variables) {
 		}
 	}
 	var licences []string
-	for _, name := range slices.Sorted(maps.Keys(spec.PerJob)) {
+	for name, count := range mapsx.Sorted(spec.PerJob) {
 		if licence, ok := strings.CutPrefix(name, "licence/"); ok {
-			licences = append(licences, fmt.Sprint(licence, ":", spec.PerJob[name]))
+			licences = append(licences, fmt.Sprint(licence, ":", count))
 		}
 	}
 	v.set(len(licences) > 0, strings.Join(licences, ","), "SLURM_JOB_LICENSES")

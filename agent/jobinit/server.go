@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/wake"
 )
 
 // terminateTimeout is how long another node may take to acknowledge that the job is terminating. After that, the
@@ -127,10 +128,7 @@ func (s *Server) open(ctx context.Context, first *v1.StepInput, c *lockedCaller)
 	case open.GetPart() != nil:
 		return s.servePart(open.GetPart(), c)
 	case open.GetTerminate():
-		select {
-		case s.terminateRequested <- struct{}{}:
-		default:
-		}
+		wake.Up(s.terminateRequested)
 		return nil
 	case s.env.Share != 0:
 		return s.forward(ctx, first, c)

@@ -9,13 +9,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -36,8 +36,7 @@ func startsSSHServer(l *v1.StepLaunch) bool {
 
 // reportSSHError prints err on the client's terminal, unless err is nil or means that one side has hung up.
 func reportSSHError(err error) {
-	hangUps := []error{nil, io.EOF, os.ErrClosed, net.ErrClosed, syscall.EPIPE, syscall.ECONNRESET, syscall.ENOTCONN, syscall.EIO}
-	if !slices.ContainsFunc(hangUps, func(e error) bool { return errors.Is(err, e) }) {
+	if !errs.IsAny(err, nil, io.EOF, os.ErrClosed, net.ErrClosed, syscall.EPIPE, syscall.ECONNRESET, syscall.ENOTCONN, syscall.EIO) {
 		fmt.Fprintf(os.Stderr, "%s: %v\r\n", job.SSHServerName, err)
 	}
 }

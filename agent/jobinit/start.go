@@ -41,9 +41,9 @@ func prepareScript(e environment) (*script, error) {
 	}
 	vars := e.entryVars(login, e.Script.Env)
 	s := &script{
-		processSpec: processSpec{path: scriptFile, args: toStrings(e.Script.Args), env: vars.list(), files: files[:], umask: e.Script.Umask, cpus: e.Cpus, nodeLimits: e.Policy.GetNodeLimits()},
-		console:     &console{file: files[1].Name(), attached: make(chan struct{}, 1), written: make(chan struct{})},
-		stdout:      files[1], stderr: files[2],
+		path: scriptFile, args: toStrings(e.Script.Args), env: vars.list(), files: files[:], umask: e.Script.Umask, cpus: e.Cpus, nodeLimits: e.Policy.GetNodeLimits(),
+		console: &console{file: files[1].Name(), attached: make(chan struct{}, 1), written: make(chan struct{})},
+		stdout:  files[1], stderr: files[2],
 	}
 	s.terminal = e.Script.Terminal
 	if s.terminal {

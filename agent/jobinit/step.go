@@ -14,6 +14,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/wake"
 )
 
 // step is the first node's view of a running step. It only relays messages between srun and the nodes.
@@ -168,8 +169,7 @@ func (s *Server) reserve(ctx context.Context, r *request, c *lockedCaller) (*v1.
 				defer s.mu.Unlock()
 				releaseResources(free, taken)
 				s.countStep(g, -1)
-				close(s.freed)
-				s.freed = make(chan struct{})
+				wake.All(&s.freed)
 			}, nil
 		}
 		if !notified {

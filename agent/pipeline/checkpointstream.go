@@ -16,6 +16,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/wake"
 	"github.com/runink/runink/slice/keeper"
 )
 
@@ -42,7 +43,7 @@ func (cs *checkpointStream) register(s *streamMember) (leave func()) {
 		s.node.Go(func() { cs.run(ctx, s.node, s.runner.Log, wake) })
 	}
 	cs.slices[idOf(s.key)], cs.changed[idOf(s.key)] = s, s
-	signal(cs.wake)
+	wake.Up(cs.wake)
 	return func() {
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
@@ -60,7 +61,7 @@ func (cs *checkpointStream) markChanged(s *streamMember) {
 	defer cs.mu.Unlock()
 	if cs.slices[idOf(s.key)] == s {
 		cs.changed[idOf(s.key)] = s
-		signal(cs.wake)
+		wake.Up(cs.wake)
 	}
 }
 
@@ -153,11 +154,4 @@ func (s *streamMember) snapshot() (*apiv1.SliceNews, error) {
 		}
 	}
 	return n, errors.Join(encodeErrs[:]...)
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

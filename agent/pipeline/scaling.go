@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/wake"
 )
 
 // scalingOf returns Spec.Scaling for an assignment.
@@ -34,7 +35,7 @@ type coordinatorSlice struct {
 	changed chan struct{} // capacity 1; the record's peers may have changed
 }
 
-func (c coordinatorSlice) UpdateAssignment(*apiv1.SliceAssignment) { signal(c.changed) }
+func (c coordinatorSlice) UpdateAssignment(*apiv1.SliceAssignment) { wake.Up(c.changed) }
 
 // StartUpdates implements workload.Workload. The list comes from the record, so that a new agent never sends an
 // older list than its predecessor did.

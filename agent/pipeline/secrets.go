@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -32,10 +33,7 @@ func deliverSecrets(uses []*apiv1.SecretUse, values map[string][]byte, spec *sli
 			return errs.E(errs.Internal, op, "the leader did not send the secret").WithField(u.Path)
 		}
 		if u.Auth {
-			if spec.Auth == nil {
-				spec.Auth = map[string][]byte{}
-			}
-			spec.Auth[u.Path] = value
+			mapsx.Set(&spec.Auth, u.Path, value)
 			continue
 		}
 		if u.File != "" {
@@ -54,10 +52,7 @@ func deliverSecrets(uses []*apiv1.SecretUse, values map[string][]byte, spec *sli
 			}
 			ls.Env = append(ls.Env, u.Env+"="+string(value))
 		}
-		if spec.Secrets == nil {
-			spec.Secrets = map[string][]byte{}
-		}
-		spec.Secrets[u.Path] = value
+		mapsx.Set(&spec.Secrets, u.Path, value)
 	}
 	return nil
 }

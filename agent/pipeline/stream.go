@@ -3,7 +3,6 @@ package pipeline
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
 	"os"
@@ -19,11 +18,13 @@ import (
 	"github.com/runink/runink/agent/statedisk"
 	"github.com/runink/runink/agent/workload"
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/wake"
 	"github.com/runink/runink/slice/keeper"
 )
 
@@ -146,7 +147,7 @@ func (s *streamMember) handleReport(n *slicechan.StreamUpdate) {
 	}
 	s.clearPending() // A slice sends a new report only after the previous one has been committed.
 	s.pending = &pendingReport{StreamUpdate: *n}
-	signal(s.wake)
+	wake.Up(s.wake)
 }
 
 func reportNumber(n *slicechan.StreamUpdate) uint64 {
@@ -201,7 +202,7 @@ func (s *streamMember) handleOrder(o *apiv1.SliceOrder) {
 		s.start = o.Start
 		close(s.hasStart)
 	}
-	signal(s.wake)
+	wake.Up(s.wake)
 }
 
 func (s *streamMember) forwardOrders(ctx context.Context) {
@@ -309,7 +310,7 @@ func (s *streamMember) handleFileRequest(req slicechan.FileRequest) {
 		f, err := s.open(s.serveCtx, req)
 		resp := &slicechan.FileResponse{ID: req.ID}
 		if err != nil {
-			resp.Fail = &slicechan.Fail{Kind: errs.KindOf(err).String(), Message: err.Error(), Hint: errs.HintOf(err)}
+			resp.Fail = slicechan.FailWith(err)
 		} else {
 			defer f.Close()
 		}
@@ -356,7 +357,7 @@ func (s *streamMember) download(ctx context.Context, b checkpoint.Blob, w io.Wri
 		return err
 	}
 	s.updateState(func() { s.problem = "" })
-	if "sha256:"+hex.EncodeToString(sum.Sum(nil)) != b.Digest {
+	if blobdir.Digest(sum) != b.Digest {
 		req.Offset = 0
 		if err := s.runner.Blobs.Fetch(cache.AfterMismatch(ctx), s.Log(), req, io.Discard, s.reportStall); err != nil {
 			return err // The control node has found the damage too, and knows its place.

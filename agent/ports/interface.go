@@ -55,7 +55,7 @@ func localRoute(jobAddr netip.Addr) *netlink.Route {
 // up, because programs ignore an interface without a carrier.
 func addPlaceholderInterface(h *netlink.Handle) (link netlink.Link, err error) {
 	const end, withoutIPv6 = "end0", 1 // IN6_ADDR_GEN_MODE_NONE
-	err = h.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: netpol.SliceDevice}, PeerName: end})
+	err = h.LinkAdd(&netlink.Veth{Name: netpol.SliceDevice, PeerName: end})
 	for _, name := range []string{end, netpol.SliceDevice} {
 		if err == nil {
 			link, err = h.LinkByName(name)

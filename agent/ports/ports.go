@@ -19,6 +19,8 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/slicesx"
+	"github.com/runink/runink/internal/wake"
 )
 
 // Jobs is the range of job addresses. Each address combines 14 bits of the node's prefix with 12 bits of the slice's
@@ -76,7 +78,7 @@ type Node struct {
 
 // IPv4 returns the node's non-loopback IPv4 addresses, which are the only ones that a gate can intercept.
 func (n Node) IPv4() []netip.Addr {
-	return slices.DeleteFunc(slices.Clone(n.Addresses), func(a netip.Addr) bool { return !a.Is4() || a.IsLoopback() })
+	return slicesx.Without(n.Addresses, func(a netip.Addr) bool { return !a.Is4() || a.IsLoopback() })
 }
 
 func nodeOf(p *apiv1.Peer) Node {
@@ -89,10 +91,7 @@ func nodeOf(p *apiv1.Peer) Node {
 
 // SetNodes replaces the router's list of nodes, which must include this node.
 func (r *Router) SetNodes(peers []*apiv1.Peer) {
-	var nodes []Node
-	for _, p := range peers {
-		nodes = append(nodes, nodeOf(p))
-	}
+	nodes := slicesx.Map(peers, nodeOf)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	same := func(a, b Node) bool {
@@ -100,10 +99,7 @@ func (r *Router) SetNodes(peers []*apiv1.Peer) {
 	}
 	if !slices.EqualFunc(r.nodes, nodes, same) {
 		r.nodes = nodes
-		select {
-		case r.changed <- struct{}{}:
-		default:
-		}
+		wake.Up(r.changed)
 	}
 }
 
@@ -116,10 +112,7 @@ func (r *Router) Nodes() []Node {
 
 func (r *Router) find(match func(Node) bool) (Node, bool) {
 	nodes := r.Nodes()
-	if i := slices.IndexFunc(nodes, match); i >= 0 {
-		return nodes[i], true
-	}
-	return Node{}, false
+	return slicesx.Find(nodes, match)
 }
 
 // NodeByName returns the node with the given name.

@@ -24,8 +24,10 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/signer"
+	"github.com/runink/runink/internal/wake"
 )
 
 const (
@@ -103,10 +105,7 @@ func New(cfg Config) *Cache {
 func (c *Cache) file(digest string) string { return filepath.Join(c.cfg.Dir, digest) }
 
 func (c *Cache) notify() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wake.Up(c.wake)
 }
 
 // errCorrupt is a temporary failure, which the cache repairs automatically.
@@ -146,8 +145,8 @@ func (c *Cache) Check() error {
 			c.notify()
 		}
 	}
-	for _, digest := range slices.Sorted(maps.Keys(c.failures)) {
-		return c.failures[digest]
+	for _, err := range mapsx.Sorted(c.failures) {
+		return err
 	}
 	for _, name := range c.selected.names() {
 		if c.mounts[c.selected.builds[name].Digest] == nil {
@@ -355,8 +354,7 @@ func (c *Cache) ensureMounted(ctx context.Context, v *v1.SystemVersion) bool {
 	} else if ctx.Err() == nil && !errors.Is(err, errUnwanted) {
 		c.recordFailure(v.Digest, err)
 	}
-	close(c.changed)
-	c.changed = make(chan struct{})
+	wake.All(&c.changed)
 	return err == nil
 }
 

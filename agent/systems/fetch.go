@@ -16,6 +16,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
 )
 
 // partialSuffix marks a file that is still being downloaded.
@@ -92,10 +93,8 @@ func (c *Cache) awaitSource(ctx context.Context, v *v1.SystemVersion, failedSour
 		if !slices.ContainsFunc(c.needed(), func(k *v1.SystemVersion) bool { return k.Digest == v.Digest }) {
 			return nil, errUnwanted
 		}
-		select {
-		case <-time.After(c.cfg.TimeScale.Apply(sourcePollInterval)):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := retry.Sleep(ctx, c.cfg.TimeScale.Apply(sourcePollInterval)); err != nil {
+			return nil, err
 		}
 	}
 }
@@ -112,9 +111,7 @@ func (c *Cache) download(ctx context.Context, v *v1.SystemVersion, source *v1.Sy
 	defer cancel(nil)
 	keepalive.Go(func() {
 		for lastSize := offset; ; {
-			select {
-			case <-time.After(c.cfg.TimeScale.Apply(syncInterval)):
-			case <-ctx.Done():
+			if retry.Sleep(ctx, c.cfg.TimeScale.Apply(syncInterval)) != nil {
 				return
 			}
 			if _, err := c.syncWithLeader(ctx, v.Digest, failedSources); err != nil && ctx.Err() == nil {

@@ -10,13 +10,13 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/runink/runink/agent/statedisk"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -117,9 +117,7 @@ func (ls *Logs) loadForwardState(file string) error {
 	if err := json.Unmarshal(data, state); err != nil { // possible after a power cut; the whole log is then resent
 		ls.cfg.Log.Warn("cannot read log forwarding state; resending the log from the start", "slice", id, "err", err)
 	}
-	if state.Sent == nil {
-		state.Sent = map[string]int64{}
-	}
+	mapsx.Init(&state.Sent)
 	for _, stream := range []string{"stdout", "stderr"} {
 		if state.streams[stream], err = ls.findLog(id, stream); err != nil {
 			return err
@@ -187,8 +185,7 @@ func (ls *Logs) forwardAll(ctx context.Context, r *fluentClient) (more bool, err
 	if receiver == "" {
 		return false, nil
 	}
-	for _, dir := range slices.Sorted(maps.Keys(logs)) {
-		state := logs[dir]
+	for dir, state := range mapsx.Sorted(logs) {
 		sentAny := false
 		for _, stream := range []string{"stdout", "stderr"} {
 			sent, err := ls.forwardStream(ctx, r, state, stream, live[state.id] == nil)

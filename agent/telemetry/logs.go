@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/wake"
 )
 
 // A slice's stdout and stderr are stored as byte streams in segment files named "<dir>/<stream>.<offset of first
@@ -193,8 +194,7 @@ func (l *logStream) splice(pipe int) (int64, error) {
 func (l *logStream) advance(n int64) {
 	l.mu.Lock()
 	l.size += n
-	close(l.grown)
-	l.grown = make(chan struct{})
+	wake.All(&l.grown)
 	l.mu.Unlock()
 }
 
@@ -258,10 +258,7 @@ func (l *logStream) rotate() error {
 		segs = segs[1:]
 		l.first = segs[0]
 	}
-	select {
-	case l.rotated <- struct{}{}:
-	default:
-	}
+	wake.Up(l.rotated)
 	return nil
 }
 

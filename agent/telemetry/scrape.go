@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -20,6 +19,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
 )
@@ -183,8 +183,8 @@ func (m *SliceMetrics) programSamples(text []byte) ([]sample, error) {
 			}
 			seen[key] = true
 			labels := m.labelsWith()
-			for _, k := range slices.Sorted(maps.Keys(programLabels)) {
-				labels = append(labels, label(string(k), string(programLabels[k])))
+			for k, value := range mapsx.Sorted(programLabels) {
+				labels = append(labels, label(string(k), string(value)))
 			}
 			out = append(out, sample{
 				family{programPrefix + name, "Exported by a slice's program.", dto.MetricType_UNTYPED},

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 const (
@@ -75,9 +77,7 @@ type seriesStore struct {
 func (s *seriesStore) put(herd, id string, source sampleSource, samples []sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.herds == nil {
-		s.herds = map[string]*herdSeries{}
-	}
+	mapsx.Init(&s.herds)
 	h := s.herds[herd]
 	if h == nil {
 		h = &herdSeries{running: map[string]*sliceSeries{}}

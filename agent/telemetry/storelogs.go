@@ -4,7 +4,6 @@ import (
 	"compress/gzip"
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
 	"net/url"
@@ -16,8 +15,10 @@ import (
 
 	"github.com/runink/runink/agent/statedisk"
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/wake"
 	"github.com/runink/runink/slice/keeper"
 )
 
@@ -39,10 +40,7 @@ func (u *uploadQueue) add(ids ...string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.ids = append(u.ids, ids...)
-	select {
-	case u.wake <- struct{}{}:
-	default:
-	}
+	wake.Up(u.wake)
 }
 
 // next removes and returns the oldest ID, waiting if the queue is empty.
@@ -192,7 +190,7 @@ func (ls *Logs) packLog(ctx context.Context, id string, f *os.File, head *apiv1.
 		s.Packed = out.n - startSize
 		head.Streams = append(head.Streams, s)
 	}
-	head.Size, head.Digest = out.n, "sha256:"+hex.EncodeToString(sum.Sum(nil))
+	head.Size, head.Digest = out.n, blobdir.Digest(sum)
 	return nil
 }
 

@@ -23,8 +23,6 @@ type Attempt interface {
 	Log() *slog.Logger
 	// Adopted reports whether a previous agent created the attempt.
 	Adopted() bool
-	// Confirmed is closed once the leader has assigned the attempt to this agent.
-	Confirmed() <-chan struct{}
 	// Superseded reports whether the cluster gave up the attempt while this node was silent.
 	Superseded() bool
 	// Done is closed once the exit has been reported, or the agent is shutting down.

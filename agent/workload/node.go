@@ -2,7 +2,6 @@ package workload
 
 import (
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"net/netip"
@@ -57,5 +56,5 @@ type Blobs interface {
 // IsOutage reports whether a call to the leader failed only because the node has none. That includes a certificate
 // that expired during the outage, and is about to be renewed.
 func IsOutage(err error) bool {
-	return errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout) || errors.Is(err, errs.Unauthenticated)
+	return errs.IsAny(err, errs.Unavailable, errs.Timeout, errs.Unauthenticated)
 }

@@ -2,7 +2,6 @@ package workload
 
 import (
 	"bytes"
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,7 +15,7 @@ import (
 
 // IsSocketClosed reports whether err means that the socket was closed.
 func IsSocketClosed(err error) bool {
-	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, os.ErrClosed)
+	return errs.IsAny(err, syscall.EPIPE, syscall.ECONNRESET, os.ErrClosed)
 }
 
 // WithHint formats an error together with its hint, for use in a status.

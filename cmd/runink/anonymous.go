@@ -27,11 +27,7 @@ type anonymousConn struct {
 
 // dialAnonymously connects to the cluster that the command selects. The caller must close the connection.
 func dialAnonymously(cmd *cobra.Command) (*anonymousConn, error) {
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return nil, err
-	}
-	name, _, err := selectContext(cmd, cfg)
+	_, name, _, err := loadContext(cmd)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/data/spreadsheet"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
@@ -301,7 +301,7 @@ func fetchPart(ctx context.Context, api *apiclient.Client, run, digest string, o
 			return err
 		}
 	}
-	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); got != digest && !isMasked {
+	if got := blobdir.Digest(sum); got != digest && !isMasked {
 		return errs.E(errs.Corrupt, "get artifact", "the content has digest %s, but the commit specifies %s", got, digest).WithHint("retry the download")
 	}
 	return nil

@@ -68,11 +68,11 @@ func attach(c *cobra.Command, route jobRoute, id uint64, offset int64, reached b
 		reached = reached || retry || err == nil
 		if err == nil {
 			err = a.follow(ctx, call, response.GetAttached())
-			retry = jobcall.Transient(err)
+			retry = errs.IsTransient(err)
 		} else if retry && !printed && time.Since(start) > time.Second {
 			printed = true
 			fmt.Fprintf(c.ErrOrStderr(), "job %d is waiting in the queue\n", id)
-		} else if reached && jobcall.Transient(err) {
+		} else if reached && errs.IsTransient(err) {
 			retry = true
 		}
 		if !retry && ctx.Err() == nil {

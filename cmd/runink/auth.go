@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,12 +47,9 @@ Sessions longer than 12 hours require refresh tokens.`,
 			if provider.Issuer == "" {
 				return errs.E(errs.Invalid, c.CommandPath(), "a value is required").WithField("--issuer").WithHint("to remove the provider, run `runink auth provider remove`")
 			}
-			if ca != "" {
-				text, err := os.ReadFile(ca)
-				if err != nil {
-					return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("--ca")
-				}
-				provider.Ca = string(text)
+			var err error
+			if provider.Ca, err = readCAFile(c, ca); err != nil {
+				return err
 			}
 			req := &v1.SetProviderRequest{Provider: provider}
 			if secretStdin {

@@ -17,6 +17,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 )
 
 // backfillFlags holds the flags of `runink backfill`.
@@ -174,10 +175,8 @@ func awaitBackfill(ctx context.Context, log io.Writer, cl v1.ScheduleServiceClie
 			reported = p.Name + p.Reason
 			fmt.Fprintf(log, "%s: %s\n", p.Name, p.Reason)
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return err
 		}
 	}
 }

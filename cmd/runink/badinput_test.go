@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testenv"
@@ -107,72 +108,72 @@ func TestBadInputChangesNothing(t *testing.T) {
 		status int
 		want   []string // expected on stderr: the location, the problem and the hint
 	}{
-		{"broken .dsl, check", "check broken.dsl", exitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
-		{"broken .dsl, run", "run broken.dsl", exitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
-		{"broken .dsl, fmt", "fmt broken.dsl", exitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
-		{"broken .dsl, plan", "plan broken.dsl", exitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
-		{"broken .dsl, test", "test broken.dsl", exitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
-		{"broken .dsl, build", "build broken.dsl", exitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
-		{"broken .dsl, run --local", "run --local broken.dsl", exitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
-		{"unknown step in Go", "run nostep.dsl", exitUsage, []string{"nostep.dsl:9:12: error[", "Sieve", hint}},
-		{"unknown built-in step", "run nobuiltin.dsl", exitUsage, []string{"nobuiltin.dsl:9:12: error[", `"filter"`, hint}},
-		{"mismatched edge", "run edge.dsl", exitUsage, []string{"edge.dsl:9:12: error[E204]", `"b"`, hint}},
-		{"missing contract", "run contract.dsl", exitUsage, []string{"contract.dsl:6:64: error[E212]", "Rwo", "Row", hint}},
-		{"no contract", "run none.dsl", exitUsage, []string{"none.dsl:6:5: error[", "contract", hint}},
-		{"uncovered failure path", "run exit.dsl", exitUsage, []string{"exit.dsl:6:5: error[", "@dlq", hint}},
-		{"unknown key", "run key.dsl", exitUsage, []string{"key.dsl:12:31: error[E111]", "name", hint}},
+		{"broken .dsl, check", "check broken.dsl", clibase.ExitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
+		{"broken .dsl, run", "run broken.dsl", clibase.ExitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
+		{"broken .dsl, fmt", "fmt broken.dsl", clibase.ExitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
+		{"broken .dsl, plan", "plan broken.dsl", clibase.ExitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
+		{"broken .dsl, test", "test broken.dsl", clibase.ExitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
+		{"broken .dsl, build", "build broken.dsl", clibase.ExitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
+		{"broken .dsl, run --local", "run --local broken.dsl", clibase.ExitUsage, []string{"broken.dsl:6:42: error[E104]", hint}},
+		{"unknown step in Go", "run nostep.dsl", clibase.ExitUsage, []string{"nostep.dsl:9:12: error[", "Sieve", hint}},
+		{"unknown built-in step", "run nobuiltin.dsl", clibase.ExitUsage, []string{"nobuiltin.dsl:9:12: error[", `"filter"`, hint}},
+		{"mismatched edge", "run edge.dsl", clibase.ExitUsage, []string{"edge.dsl:9:12: error[E204]", `"b"`, hint}},
+		{"missing contract", "run contract.dsl", clibase.ExitUsage, []string{"contract.dsl:6:64: error[E212]", "Rwo", "Row", hint}},
+		{"no contract", "run none.dsl", clibase.ExitUsage, []string{"none.dsl:6:5: error[", "contract", hint}},
+		{"uncovered failure path", "run exit.dsl", clibase.ExitUsage, []string{"exit.dsl:6:5: error[", "@dlq", hint}},
+		{"unknown key", "run key.dsl", clibase.ExitUsage, []string{"key.dsl:12:31: error[E111]", "name", hint}},
 
-		{"unknown flag", "run --hurd analytics count.dsl", exitUsage, []string{"--hurd", hint}},
-		{"unknown command", "rnu count.dsl", exitUsage, []string{"rnu", hint}},
-		{"unknown verb", "herd pit analytics", exitUsage, []string{"pit", hint}},
-		{"missing argument", "run", exitUsage, []string{"one FILE.dsl, FILE.bundle or DIR", hint}},
-		{"size with a wrong unit", "herd put other --memory 1GB", exitUsage, []string{"--memory", "1GB", hint}},
-		{"negative number", "herd put other --cpu -1", exitUsage, []string{"cpu", hint}},
-		{"bad name", "herd put Other_1", exitUsage, []string{"herd.name", hint}},
-		{"unknown output format", "ps -o xml", exitUsage, []string{"--output", "xml", hint}},
-		{"unknown output format on a write", "herd put other -o xml", exitUsage, []string{"--output", "xml", hint}},
-		{"parameter without a value", "run count.dsl --param x", exitUsage, []string{"--param", `"x"`, hint}},
-		{"unknown parameter", "run count.dsl --param x=1", exitUsage, []string{"--param", "x", hint}},
-		{"unknown source", "run count.dsl --input other=in.jsonl", exitUsage, []string{"--input", "other", hint}},
-		{"several files for a single-file source", "run count.dsl --input in=*.jsonl", exitUsage, []string{"--input", "matches several", hint}},
-		{"missing input", "run missing.dsl", exitNotFound, []string{"nowhere.jsonl", "--input", hint}},
-		{"missing pipeline", "run nowhere.dsl", exitNotFound, []string{"nowhere.dsl", hint}},
-		{"unknown scenario", "run count.dsl --scenario x", exitNotFound, []string{"--scenario", hint}},
-		{"request id too short", "run count.dsl --request-id x", exitUsage, []string{"request", hint}},
-		{"bad address", "herd list --address nowhere.invalid:1", exitUnavailable, []string{"nowhere.invalid", hint}},
-		{"unknown context", "herd list --context other", exitNotFound, []string{"--context", hint}},
+		{"unknown flag", "run --hurd analytics count.dsl", clibase.ExitUsage, []string{"--hurd", hint}},
+		{"unknown command", "rnu count.dsl", clibase.ExitUsage, []string{"rnu", hint}},
+		{"unknown verb", "herd pit analytics", clibase.ExitUsage, []string{"pit", hint}},
+		{"missing argument", "run", clibase.ExitUsage, []string{"one FILE.dsl, FILE.bundle or DIR", hint}},
+		{"size with a wrong unit", "herd put other --memory 1GB", clibase.ExitUsage, []string{"--memory", "1GB", hint}},
+		{"negative number", "herd put other --cpu -1", clibase.ExitUsage, []string{"cpu", hint}},
+		{"bad name", "herd put Other_1", clibase.ExitUsage, []string{"herd.name", hint}},
+		{"unknown output format", "ps -o xml", clibase.ExitUsage, []string{"--output", "xml", hint}},
+		{"unknown output format on a write", "herd put other -o xml", clibase.ExitUsage, []string{"--output", "xml", hint}},
+		{"parameter without a value", "run count.dsl --param x", clibase.ExitUsage, []string{"--param", `"x"`, hint}},
+		{"unknown parameter", "run count.dsl --param x=1", clibase.ExitUsage, []string{"--param", "x", hint}},
+		{"unknown source", "run count.dsl --input other=in.jsonl", clibase.ExitUsage, []string{"--input", "other", hint}},
+		{"several files for a single-file source", "run count.dsl --input in=*.jsonl", clibase.ExitUsage, []string{"--input", "matches several", hint}},
+		{"missing input", "run missing.dsl", clibase.ExitNotFound, []string{"nowhere.jsonl", "--input", hint}},
+		{"missing pipeline", "run nowhere.dsl", clibase.ExitNotFound, []string{"nowhere.dsl", hint}},
+		{"unknown scenario", "run count.dsl --scenario x", clibase.ExitNotFound, []string{"--scenario", hint}},
+		{"request id too short", "run count.dsl --request-id x", clibase.ExitUsage, []string{"request", hint}},
+		{"bad address", "herd list --address nowhere.invalid:1", clibase.ExitUnavailable, []string{"nowhere.invalid", hint}},
+		{"unknown context", "herd list --context other", clibase.ExitNotFound, []string{"--context", hint}},
 
 		{"truncated bundle", "run short.bundle", exitFailed, []string{"short.bundle", hint}},
 		{"damaged bundle", "run bits.bundle", exitFailed, []string{"bits.bundle", hint}},
 		{"not a bundle", "run text.bundle", exitFailed, []string{"text.bundle", hint}},
 
-		{"unknown herd", "run herdless.dsl --herd nope", exitNotFound, []string{"herd", `"nope"`, hint}},
-		{"unknown @herd", "run absent.dsl", exitNotFound, []string{"herd", `"analytcis"`, hint}},
-		{"no herd", "run herdless.dsl", exitUsage, []string{"--herd", hint}},
-		{"herd differs from the bundle's", "run good.bundle --herd nope", exitUsage, []string{"herd", hint}},
-		{"unknown herd of a secret", "secret list --herd nope", exitNotFound, []string{"herd", `"nope"`, hint}},
-		{"unknown herd of a key", "apikey create --herd nope", exitNotFound, []string{"herd", `"nope"`, hint}},
-		{"exceeded quota", "run large.dsl", exitExhausted, []string{"herd", "memory 2.1Gi", "1Gi", "@requires", hint}},
+		{"unknown herd", "run herdless.dsl --herd nope", clibase.ExitNotFound, []string{"herd", `"nope"`, hint}},
+		{"unknown @herd", "run absent.dsl", clibase.ExitNotFound, []string{"herd", `"analytcis"`, hint}},
+		{"no herd", "run herdless.dsl", clibase.ExitUsage, []string{"--herd", hint}},
+		{"herd differs from the bundle's", "run good.bundle --herd nope", clibase.ExitUsage, []string{"herd", hint}},
+		{"unknown herd of a secret", "secret list --herd nope", clibase.ExitNotFound, []string{"herd", `"nope"`, hint}},
+		{"unknown herd of a key", "apikey create --herd nope", clibase.ExitNotFound, []string{"herd", `"nope"`, hint}},
+		{"exceeded quota", "run large.dsl", clibase.ExitExhausted, []string{"herd", "memory 2.1Gi", "1Gi", "@requires", hint}},
 
-		{"flag that is not UTF-8", "node drain n1 --reason caf\xe9", exitUsage, []string{`--reason: "caf\xe9" is not valid UTF-8`, hint}},
-		{"argument that is not UTF-8", "stop caf\xe9", exitUsage, []string{`argument 1: "caf\xe9" is not valid UTF-8`, hint}},
-		{"unknown run", "stop nope", exitNotFound, []string{"nope", hint}},
-		{"lineage of an unknown run", "lineage nope", exitNotFound, []string{`run "nope" has no lineage`, hint}},
-		{"unknown run state", "ps --state done", exitUsage, []string{"--state", "done", "succeeded", hint}},
-		{"token lifetime too long", "token create --node n2 --ttl 2h", exitUsage, []string{"--ttl", "15m", hint}},
-		{"delete an unknown herd", "herd delete nope", exitNotFound, []string{`delete herd: herd: herd "nope" not found`, hint}},
-		{"unknown node", "node drain n9 --reason x", exitNotFound, []string{"n9", hint}},
-		{"install without a disk", "install n2", exitUsage, []string{"--disk", hint}},
-		{"install on a partition", "install n2 --disk part:x", exitUsage, []string{"--disk", "path:/dev/sda", hint}},
-		{"install on a path that is not a disk", "install n2 --disk /etc/passwd", exitUsage, []string{"--disk", hint}},
-		{"install with a disk name that is too long", "install n2 --disk /dev/" + strings.Repeat("a", 600), exitUsage, []string{"--disk", "only 512 are available", hint}},
-		{"install with a token lifetime that is too long", "install n2 --disk /dev/sda --ttl 2h", exitUsage, []string{"--ttl", hint}},
-		{"install with an unknown role", "install n2 --disk /dev/sda --role boss", exitUsage, []string{"role", hint}},
-		{"unknown role", "token create --node n2 --role boss", exitUsage, []string{"role", hint}},
-		{"unknown output", "artifact get nope/out", exitNotFound, []string{"nope", hint}},
-		{"bundle of an unknown run", "artifact get nope --bundle -o got.bundle", exitNotFound, []string{"nope", hint}},
-		{"--bundle with a sink", "artifact get nope/out --bundle", exitUsage, []string{"nope/out", "--bundle", hint}},
-		{"--bundle with --open", "artifact get nope --bundle --open", exitUsage, []string{"--open", hint}},
+		{"flag that is not UTF-8", "node drain n1 --reason caf\xe9", clibase.ExitUsage, []string{`--reason: "caf\xe9" is not valid UTF-8`, hint}},
+		{"argument that is not UTF-8", "stop caf\xe9", clibase.ExitUsage, []string{`argument 1: "caf\xe9" is not valid UTF-8`, hint}},
+		{"unknown run", "stop nope", clibase.ExitNotFound, []string{"nope", hint}},
+		{"lineage of an unknown run", "lineage nope", clibase.ExitNotFound, []string{`run "nope" has no lineage`, hint}},
+		{"unknown run state", "ps --state done", clibase.ExitUsage, []string{"--state", "done", "succeeded", hint}},
+		{"token lifetime too long", "token create --node n2 --ttl 2h", clibase.ExitUsage, []string{"--ttl", "15m", hint}},
+		{"delete an unknown herd", "herd delete nope", clibase.ExitNotFound, []string{`delete herd: herd: herd "nope" not found`, hint}},
+		{"unknown node", "node drain n9 --reason x", clibase.ExitNotFound, []string{"n9", hint}},
+		{"install without a disk", "install n2", clibase.ExitUsage, []string{"--disk", hint}},
+		{"install on a partition", "install n2 --disk part:x", clibase.ExitUsage, []string{"--disk", "path:/dev/sda", hint}},
+		{"install on a path that is not a disk", "install n2 --disk /etc/passwd", clibase.ExitUsage, []string{"--disk", hint}},
+		{"install with a disk name that is too long", "install n2 --disk /dev/" + strings.Repeat("a", 600), clibase.ExitUsage, []string{"--disk", "only 512 are available", hint}},
+		{"install with a token lifetime that is too long", "install n2 --disk /dev/sda --ttl 2h", clibase.ExitUsage, []string{"--ttl", hint}},
+		{"install with an unknown role", "install n2 --disk /dev/sda --role boss", clibase.ExitUsage, []string{"role", hint}},
+		{"unknown role", "token create --node n2 --role boss", clibase.ExitUsage, []string{"role", hint}},
+		{"unknown output", "artifact get nope/out", clibase.ExitNotFound, []string{"nope", hint}},
+		{"bundle of an unknown run", "artifact get nope --bundle -o got.bundle", clibase.ExitNotFound, []string{"nope", hint}},
+		{"--bundle with a sink", "artifact get nope/out --bundle", clibase.ExitUsage, []string{"nope/out", "--bundle", hint}},
+		{"--bundle with --open", "artifact get nope --bundle --open", clibase.ExitUsage, []string{"--open", hint}},
 		{"not a backup", "cluster restore text.bundle --yes", exitFailed, []string{"text.bundle", hint}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -303,8 +304,8 @@ func TestControlNodeDiskFull(t *testing.T) {
 	before := c.captureState()
 	_, stderr, status := c.run("run", "count.dsl")
 	t.Log(stderr)
-	if status != exitExhausted || !strings.Contains(stderr, "this control node's blob disk") || !strings.Contains(stderr, "hint:") {
-		t.Errorf("upload to a nearly full disk: status %d, want %d and an error about the blob disk\n%s", status, exitExhausted, stderr)
+	if status != clibase.ExitExhausted || !strings.Contains(stderr, "this control node's blob disk") || !strings.Contains(stderr, "hint:") {
+		t.Errorf("upload to a nearly full disk: status %d, want %d and an error about the blob disk\n%s", status, clibase.ExitExhausted, stderr)
 	}
 	c.checkUnchanged(before)
 	c.mustRun("herd", "put", "other") // tables are small and still have space
@@ -318,8 +319,8 @@ func TestControlNodeDiskFull(t *testing.T) {
 		before = c.captureState()
 	}
 	t.Log(stderr)
-	if status != exitExhausted || !strings.Contains(stderr, "disk") || !strings.Contains(stderr, "hint:") {
-		t.Errorf("write to a full disk: status %d, want %d and an error about the disk\n%s", status, exitExhausted, stderr)
+	if status != clibase.ExitExhausted || !strings.Contains(stderr, "disk") || !strings.Contains(stderr, "hint:") {
+		t.Errorf("write to a full disk: status %d, want %d and an error about the disk\n%s", status, clibase.ExitExhausted, stderr)
 	}
 	for _, args := range [][]string{{"ps", first}, {"herd", "list"}, {"cluster", "status"}, {"audit"}} {
 		c.mustRun(args...)
@@ -329,7 +330,7 @@ func TestControlNodeDiskFull(t *testing.T) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	for _, stderr, status = c.run("herd", "put", "again"); status == exitExhausted && deadline.Err() == nil; _, stderr, status = c.run("herd", "put", "again") {
+	for _, stderr, status = c.run("herd", "put", "again"); status == clibase.ExitExhausted && deadline.Err() == nil; _, stderr, status = c.run("herd", "put", "again") {
 	}
 	if status != 0 {
 		t.Fatalf("write after freeing space: status %d, want 0\n%s", status, stderr)

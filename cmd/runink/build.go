@@ -63,7 +63,6 @@ type builtBundle struct {
 	Digest string
 	Bytes  int64
 	Plan   *plan.Plan
-	Dir    string // absolute directory of the .dsl file; file:// inputs are relative to it
 }
 
 // buildBundle compiles a .dsl file and writes its bundle to out, or to NAME.bundle next to the file if out is empty.
@@ -107,7 +106,7 @@ func writeBundleWithFiles(ctx context.Context, p *plan.Plan, dir string, stepFil
 	if err != nil {
 		return nil, errs.Wrap("build", err)
 	}
-	return &builtBundle{Path: out, Digest: digest, Bytes: info.Size(), Plan: p, Dir: dir}, nil
+	return &builtBundle{Path: out, Digest: digest, Bytes: info.Size(), Plan: p}, nil
 }
 
 // pickScenario selects a plan by its scenario name or its own name.

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
 	"slices"
@@ -16,7 +15,9 @@ import (
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -47,9 +48,9 @@ func selectContext(cmd *cobra.Command, cfg *clientconfig.Config) (string, *clien
 // addressesOf returns the addresses from the flag or the environment variable, or else from the context.
 func addressesOf(cmd *cobra.Command, ctx *clientconfig.Context) ([]string, error) {
 	list := ctx.Addresses
-	for _, n := range slices.Sorted(maps.Keys(ctx.Nodes)) {
-		if !slices.Contains(list, ctx.Nodes[n]) {
-			list = append(list, ctx.Nodes[n])
+	for _, address := range mapsx.Sorted(ctx.Nodes) {
+		if !slices.Contains(list, address) {
+			list = append(list, address)
 		}
 	}
 	if f := cmd.Flags().Lookup("address"); f != nil && f.Changed {
@@ -61,11 +62,7 @@ func addressesOf(cmd *cobra.Command, ctx *clientconfig.Context) ([]string, error
 	} else if v := os.Getenv(envAddress); v != "" {
 		list = []string{v}
 	}
-	out := make([]string, len(list))
-	for i, a := range list {
-		out[i] = withPort(a)
-	}
-	return out, nil
+	return slicesx.Map(list, withPort), nil
 }
 
 // withPort appends the default API port if host has no port.
@@ -79,11 +76,7 @@ func withPort(host string) string {
 // dialAPI connects to the cluster selected by the command's flags, the environment or the configuration file. The
 // caller must close the client.
 func dialAPI(cmd *cobra.Command) (*apiclient.Client, error) {
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return nil, err
-	}
-	name, ctx, err := selectContext(cmd, cfg)
+	cfg, name, ctx, err := loadContext(cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -180,4 +173,12 @@ func clientLog(cmd *cobra.Command) *slog.Logger {
 		return nil
 	}
 	return slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelDebug}))
+}
+
+// loadContext loads the client's configuration, and selects a context as selectContext does.
+func loadContext(cmd *cobra.Command) (cfg *clientconfig.Config, name string, cc *clientconfig.Context, err error) {
+	if cfg, err = clientconfig.Load(); err == nil {
+		name, cc, err = selectContext(cmd, cfg)
+	}
+	return cfg, name, cc, err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 )
@@ -76,19 +77,15 @@ machine. If a cluster loses all of its control nodes, boot the replacement with 
 }
 
 func userName() string {
-	if u := os.Getenv("USER"); u != "" && isDNSLabel(u) {
+	if u := os.Getenv("USER"); u != "" && plan.IsDNSLabel(u) {
 		return u
 	}
 	return "operator"
 }
 
-func isDNSLabel(s string) bool {
-	return len(s) <= 63 && s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789-") == "" && s[0] != '-' && s[len(s)-1] != '-'
-}
-
 // checkOperator rejects an operator name that cannot be used in a certificate.
 func checkOperator(op, name, field string) error {
-	if !isDNSLabel(name) {
+	if !plan.IsDNSLabel(name) {
 		return errs.E(errs.Invalid, op, "%q is not a DNS label", name).WithField(field).WithHint("use 1 to 63 characters from a-z, 0-9 and -")
 	}
 	return nil
@@ -96,7 +93,7 @@ func checkOperator(op, name, field string) error {
 
 func clusterInit(c *cobra.Command, name, operator string, timeScale retry.Scale, nodeAddresses map[string]string) error {
 	const op = "cluster init"
-	if !isDNSLabel(name) {
+	if !plan.IsDNSLabel(name) {
 		return errs.E(errs.Invalid, op, "%q is not a DNS label", name).WithField("NAME").WithHint("use 1 to 63 characters from a-z, 0-9 and -")
 	}
 	if err := checkOperator(op, operator, "--operator"); err != nil {
@@ -205,11 +202,7 @@ func clusterBootstrap(c *cobra.Command, node, fingerprint string, force bool, fl
 		return errs.E(errs.Invalid, op, "%q is not \"sha256:\" followed by 64 hexadecimal digits", fingerprint).WithField("--fingerprint").
 			WithHint("copy the full fingerprint from the console of %s, or omit the flag to confirm it interactively", node)
 	}
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return err
-	}
-	name, cc, err := selectContext(c, cfg)
+	cfg, name, cc, err := loadContext(c)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/cmd/runink/admin/rotate"
 	"github.com/runink/runink/internal/apiclient"
 )
@@ -21,11 +20,7 @@ func newClusterRotateCmd() *cobra.Command {
 
 // newRotator returns a Rotator for the command's context that reports progress on standard error.
 func newRotator(c *cobra.Command, api *apiclient.Client, timeout time.Duration) (*rotate.Rotator, error) {
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return nil, err
-	}
-	name, cc, err := selectContext(c, cfg)
+	cfg, name, cc, err := loadContext(c)
 	if err != nil {
 		return nil, err
 	}

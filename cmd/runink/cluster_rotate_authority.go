@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/cmd/runink/admin/rotate"
 	"github.com/runink/runink/internal/apiclient"
 )
@@ -64,11 +63,7 @@ cluster. Running it again during a rotation shows the progress and does not star
 
 // updateTrust updates the revocation list and the pinned root CA of the command's context.
 func updateTrust(c *cobra.Command, st *v1.ClusterStatusResponse) error {
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return err
-	}
-	name, _, err := selectContext(c, cfg)
+	cfg, name, _, err := loadContext(c)
 	if err != nil {
 		return err
 	}

@@ -123,8 +123,8 @@ func TestOperatorWorkflow(t *testing.T) {
 		t.Errorf("second join printed\n%s\nwant it to report the membership", out)
 	}
 	join[len(join)-7] = filepath.Join(dir, "thief") // reuse the token with a different state directory
-	if _, err := cli(t, "", join...); clibase.ExitCode(err) != exitDenied {
-		t.Errorf("join with a used token: error = %v, want exit status %d", err, exitDenied)
+	if _, err := cli(t, "", join...); clibase.ExitCode(err) != clibase.ExitDenied {
+		t.Errorf("join with a used token: error = %v, want exit status %d", err, clibase.ExitDenied)
 	}
 	if st, err := nodecfg.ReadStatus(filepath.Join(dir, "status"), "join"); err != nil || st.State != nodecfg.StateFailed || st.Hint == "" {
 		t.Errorf("console status of the rejected machine = %+v, %v; want a failure with a hint", st, err)
@@ -154,7 +154,7 @@ func TestOperatorWorkflow(t *testing.T) {
 	if out := mustCLI(t, "", "cluster", "snapshot", snap, "-o", "json"); !strings.Contains(out, `"path": "`+snap+`"`) {
 		t.Errorf("snapshot does not print the backup's path:\n%s", out)
 	}
-	if _, err := cli(t, "", "cluster", "restore", snap); clibase.ExitCode(err) != exitUsage {
+	if _, err := cli(t, "", "cluster", "restore", snap); clibase.ExitCode(err) != clibase.ExitUsage {
 		t.Errorf("restore without --yes: error = %v, want a usage error", err)
 	}
 	mustCLI(t, "", "cluster", "restore", snap, "--yes")
@@ -186,8 +186,8 @@ func TestOperatorWorkflow(t *testing.T) {
 	secret := regexp.MustCompile(`rk_[a-z0-9_]+`).FindString(mustCLI(t, "", "apikey", "create", "--herd", "analytics"))
 	mustCLI(t, secret+"\n", "context", "add", "viewer", "--address", addr, "--ca", cfg.CA, "--api-key-stdin")
 	mustCLI(t, "", "herd", "list")
-	if _, err := cli(t, "", "herd", "put", "mine"); clibase.ExitCode(err) != exitDenied {
-		t.Errorf("herd put as a viewer: error = %v, want exit status %d", err, exitDenied)
+	if _, err := cli(t, "", "herd", "put", "mine"); clibase.ExitCode(err) != clibase.ExitDenied {
+		t.Errorf("herd put as a viewer: error = %v, want exit status %d", err, clibase.ExitDenied)
 	}
 	mustCLI(t, "", "context", "use", "demo")
 	mustCLI(t, "", "herd", "list", "--context", "demo")

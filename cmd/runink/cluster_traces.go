@@ -81,7 +81,7 @@ func printTraceReceiver(w io.Writer, r *v1.TraceReceiver) {
 	if r.GetUrl() == "" {
 		return
 	}
-	for _, line := range [][2]string{
+	printFacts(w, [][2]string{
 		{"headers", strings.Join(r.GetHeaderNames(), ", ")},
 		{"link", r.GetLink()},
 		{"records queued", fmt.Sprint(r.GetWaiting())},
@@ -89,11 +89,7 @@ func printTraceReceiver(w io.Writer, r *v1.TraceReceiver) {
 		{"last drop reason", r.GetDroppedWhy()},
 		{"last delivery failed", r.GetProblem()},
 		{"next step", r.GetHint()},
-	} {
-		if line[1] != "" {
-			row(w, line[0], line[1])
-		}
-	}
+	})
 }
 
 // withTraceparent returns the command's context with the caller's span from the TRACEPARENT environment variable. An

@@ -3,15 +3,15 @@ package main
 import (
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/plan"
 )
 
 func newContextCmd() *cobra.Command {
@@ -39,7 +39,7 @@ func newContextAddCmd() *cobra.Command {
 			if _, ok := cfg.Contexts[args[0]]; ok {
 				return errs.E(errs.Exists, op, "%s already has a context %q", cfg.Path, args[0]).WithField("NAME").WithHint("choose another name")
 			}
-			if !isDNSLabel(args[0]) {
+			if !plan.IsDNSLabel(args[0]) {
 				return errs.E(errs.Invalid, op, "%q is not a DNS label", args[0]).WithField("NAME")
 			}
 			if !nodecfg.IsPin(ca) {
@@ -87,8 +87,7 @@ func newContextListCmd() *cobra.Command {
 				return err
 			}
 			list := []contextEntry{}
-			for _, n := range slices.Sorted(maps.Keys(cfg.Contexts)) {
-				cc := cfg.Contexts[n]
+			for n, cc := range mapsx.Sorted(cfg.Contexts) {
 				e := contextEntry{Name: n, Current: n == cfg.Current, Addresses: cc.Addresses, Credential: "operator"}
 				switch {
 				case cc.Session != nil:

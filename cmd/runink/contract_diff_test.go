@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/clibase"
 )
 
 func TestContractDiffOfFiles(t *testing.T) {
@@ -28,15 +29,15 @@ func TestContractDiffOfFiles(t *testing.T) {
 		old, new, want string
 		status         int
 	}{
-		{"old.yaml", "worded.yaml#orders", "wording\n", exitOK},
-		{"old.yaml", "wider.yaml", "compatible\n  compatible  column note is added\n", exitOK},
+		{"old.yaml", "worded.yaml#orders", "wording\n", clibase.ExitOK},
+		{"old.yaml", "wider.yaml", "compatible\n  compatible  column note is added\n", clibase.ExitOK},
 		{"wider.yaml", "old.yaml", "breaking\n  breaking  column note is removed\n", exitFailed},
-		{"old.yaml", "old.go", "same\n", exitOK},
-		{"OLD.YAML", "NEW.GO#Order", "same\n", exitOK},
+		{"old.yaml", "old.go", "same\n", clibase.ExitOK},
+		{"OLD.YAML", "NEW.GO#Order", "same\n", clibase.ExitOK},
 		{"old.go#Order", "new.go", "column id changes its type from int64 to string", exitFailed},
-		{"old.yaml", "broken.yaml", "broken.yaml", exitUsage},
-		{"old.yaml", "old.yaml#refunds", `no schema "refunds"`, exitNotFound},
-		{"old.yaml", "orders.csv", "is not a FILE.yaml", exitUsage},
+		{"old.yaml", "broken.yaml", "broken.yaml", clibase.ExitUsage},
+		{"old.yaml", "old.yaml#refunds", `no schema "refunds"`, clibase.ExitNotFound},
+		{"old.yaml", "orders.csv", "is not a FILE.yaml", clibase.ExitUsage},
 	} {
 		out, stderr, status := runink(t, "", "contract", "diff", filepath.Join(dir, x.old), filepath.Join(dir, x.new))
 		if status != x.status || !strings.Contains(out+stderr, x.want) {

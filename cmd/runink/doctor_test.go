@@ -47,7 +47,7 @@ func TestDoctorOnThisMachine(t *testing.T) {
 		t.Errorf("doctor --for pipelines: error = %v, want success with only the pipeline checks\n%s", err, out)
 	}
 	for _, args := range [][]string{{"--for", "moon"}, {"--for", "node", "--node", "n1"}} {
-		if _, err := cli(t, "", append([]string{"doctor"}, args...)...); clibase.ExitCode(err) != exitUsage {
+		if _, err := cli(t, "", append([]string{"doctor"}, args...)...); clibase.ExitCode(err) != clibase.ExitUsage {
 			t.Errorf("doctor %v: error = %v, want a usage error", args, err)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
 	"github.com/runink/runink/internal/slurm/jobcall"
@@ -89,7 +90,7 @@ with the program's exit code, and killing the command also kills the program.`,
 			if !noTTY && clibase.IsTerminal(c.OutOrStdout()) {
 				terminal = jobcall.Terminal(c.InOrStdin())
 			}
-			return execute(c, args[0], node, &v1.StepShape{CpusPerTask: 1}, &v1.StepLaunch{Args: asBytes(args[1:])}, terminal)
+			return execute(c, args[0], node, &v1.StepShape{CpusPerTask: 1}, &v1.StepLaunch{Args: cmdline.AsBytes(args[1:])}, terminal)
 		},
 	}
 	addClientFlags(c)
@@ -120,7 +121,7 @@ func execute(c *cobra.Command, jobID, node string, shape *v1.StepShape, launch *
 	defer context.AfterFunc(c.Context(), call.Cancel)()
 	launch.Outside, launch.Inherit = true, true
 	if terminal != nil {
-		launch.Terminal, launch.Env = jobcall.Size(terminal), asBytes(terminalVariables())
+		launch.Terminal, launch.Env = jobcall.Size(terminal), cmdline.AsBytes(terminalVariables())
 	}
 	call.Send(&v1.StepInput{Message: &v1.StepInput_Launch{Launch: launch}})
 	restore, err := call.ShareTerminal(terminal)

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/overview"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm"
 )
 
@@ -115,9 +115,7 @@ func remedies(reasons []*v1.PlacementReason) []string {
 		default: // the dimension is the node's state
 			step = "check the nodes that are not ready: runink doctor --node NODE"
 		}
-		if !slices.Contains(out, step) {
-			out = append(out, step)
-		}
+		out = slicesx.AppendNew(out, step)
 	}
 	return out
 }

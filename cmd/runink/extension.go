@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/system"
 	"github.com/runink/runink/internal/slurm/job/notation"
 	"github.com/runink/runink/internal/units"
@@ -48,15 +47,15 @@ func printExtensions(w io.Writer, all []*v1.Extension) {
 	row(w, "NAME", "KERNEL", "VERSION", "SIZE", "SIGNED", "FOR", "LOADED ON")
 	for _, x := range all {
 		nodes := map[string][]string{}
-		for _, node := range slices.Sorted(maps.Keys(x.Loaded)) {
-			nodes[x.Loaded[node]] = append(nodes[x.Loaded[node]], node)
+		for node, digest := range mapsx.Sorted(x.Loaded) {
+			nodes[digest] = append(nodes[digest], node)
 		}
 		for _, b := range x.Builds {
 			row(w, x.Name, b.Kernel, versionText(b), units.Size(b.Size), len(b.Signature) > 0, cmp.Or(x.Selector, "matching devices"), notation.CompressHosts(nodes[b.Digest]))
 			delete(nodes, b.Digest)
 		}
-		for _, digest := range slices.Sorted(maps.Keys(nodes)) {
-			row(w, x.Name, "", versionText(&v1.SystemVersion{Digest: digest}), "", "", "until reboot", notation.CompressHosts(nodes[digest]))
+		for digest, names := range mapsx.Sorted(nodes) {
+			row(w, x.Name, "", versionText(&v1.SystemVersion{Digest: digest}), "", "", "until reboot", notation.CompressHosts(names))
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/image"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/internal/trust/signer"
 	"github.com/runink/runink/slice/rootfs/pack"
 )
@@ -79,7 +79,7 @@ func buildExtension(c *cobra.Command, o image.ExtensionOptions, out string) (*v1
 		return nil, err
 	}
 	v := &v1.SystemVersion{RootHash: p.RootHash, Blocks: p.Blocks, Source: o.Recipe, Kernel: x.Kernel, Devices: x.Devices}
-	if v.Digest, err = extensionDigest(p.File); err != nil {
+	if v.Digest, err = release.HashFile(p.File); err != nil {
 		return nil, err
 	}
 	if err := signVersion(key, signer.Extension, x.Name, v); err != nil {
@@ -102,20 +102,9 @@ func readBuiltExtension(dir string) (req *v1.PutExtensionRequest, file string, e
 	if err := protojson.Unmarshal(record, req); err != nil {
 		return nil, "", fmt.Errorf("%s: %w", extensionRecord, err)
 	}
-	digest, err := extensionDigest(file)
+	digest, err := release.HashFile(file)
 	if err == nil && digest != req.Build.GetDigest() {
 		err = fmt.Errorf("%s has changed since it was built", file)
 	}
 	return req, file, err
-}
-
-func extensionDigest(file string) (string, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	sum := sha256.New()
-	_, err = io.Copy(sum, f)
-	return fmt.Sprintf("sha256:%x", sum.Sum(nil)), err
 }

@@ -75,10 +75,6 @@ func newHerdPutCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if out.GetStoredQuota() != h.StoredQuota {
-				return errs.E(errs.Conflict, "put herd", "the herd was saved without a storage quota, because the leader's release does not support one").
-					WithField("--stored").WithHint("upgrade all control nodes and run the command again")
-			}
 			return emitHerds(c, out, out)
 		}),
 	}

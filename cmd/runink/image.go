@@ -2,14 +2,13 @@ package main
 
 import (
 	"io"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/trust/secureboot"
 )
@@ -143,8 +142,8 @@ func emitSigned(c *cobra.Command, s *secureboot.Signed, result, dir string) erro
 		row(w, "version", s.Version)
 		row(w, "signer", s.Signer)
 		row(w, "arguments", s.Cmdline)
-		for _, name := range slices.Sorted(maps.Keys(s.Programs)) {
-			row(w, name, s.Programs[name])
+		for name, digest := range mapsx.Sorted(s.Programs) {
+			row(w, name, digest)
 		}
 		row(w, result, dir)
 	})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job/plain"
 	"github.com/runink/runink/internal/slurm/slurmconf"
 )
@@ -67,7 +68,7 @@ func printIrrelevant(w io.Writer, report []slurmconf.Finding) {
 	}
 	const keysPerLine = 6
 	fmt.Fprintln(w, "Not needed here (-o json gives the reasons):")
-	for line := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(keys))), keysPerLine) {
+	for line := range slices.Chunk(slicesx.Distinct(keys), keysPerLine) {
 		fmt.Fprintln(w, " ", strings.Join(line, " "))
 	}
 	fmt.Fprintln(w)

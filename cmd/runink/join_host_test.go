@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/init/host"
 	"github.com/runink/runink/internal/errs"
 )
@@ -13,7 +14,7 @@ import (
 // --print-units shows the units that would be installed, and needs no cluster arguments.
 func TestPrintUnits(t *testing.T) {
 	out, stderr, status := runink(t, "", "join", "--print-units", "--engine", "/opt/engine", "--advertise", "10.0.0.7", "--timescale", "2")
-	if status != exitOK {
+	if status != clibase.ExitOK {
 		t.Fatalf("join --print-units: status %d, want 0\n%s", status, stderr)
 	}
 	for _, want := range []string{
@@ -44,7 +45,7 @@ func TestJoinHostRejectsInvalidInput(t *testing.T) {
 			if tc.root && os.Geteuid() != 0 {
 				want = "this user is not root"
 			}
-			if _, stderr, status := runink(t, "", tc.args...); status == exitOK || !strings.Contains(stderr, want) {
+			if _, stderr, status := runink(t, "", tc.args...); status == clibase.ExitOK || !strings.Contains(stderr, want) {
 				t.Errorf("status %d, stderr %q; want a failure containing %q", status, stderr, want)
 			}
 		})
@@ -53,9 +54,9 @@ func TestJoinHostRejectsInvalidInput(t *testing.T) {
 
 // `runink leave` fails on a machine that is not a node.
 func TestLeaveOnNonNode(t *testing.T) {
-	want, code := "this host is not a node", exitNotFound
+	want, code := "this host is not a node", clibase.ExitNotFound
 	if os.Geteuid() != 0 {
-		want, code = "this user is not root", exitDenied
+		want, code = "this user is not root", clibase.ExitDenied
 	}
 	if _, stderr, status := runink(t, "", "leave"); status != code || !strings.Contains(stderr, want) {
 		t.Errorf("leave: status %d, stderr %q; want status %d and %q", status, stderr, code, want)

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/overview"
 )
 
@@ -213,9 +213,9 @@ func (t *lineageTree) node(w io.Writer, id, prefix, childPrefix string, rows int
 	if n.Contract != "" {
 		line += ", " + n.Contract
 	}
-	for _, k := range slices.Sorted(maps.Keys(n.Rejected)) {
-		if n.Rejected[k] > 0 {
-			line += fmt.Sprintf(", %d rejected: %s", n.Rejected[k], k)
+	for k, rows := range mapsx.Sorted(n.Rejected) {
+		if rows > 0 {
+			line += fmt.Sprintf(", %d rejected: %s", rows, k)
 		}
 	}
 	if n.DataDigest != "" {

@@ -64,7 +64,7 @@ func printLineageEndpoint(w io.Writer, e *v1.LineageEndpoint) {
 	if e.GetUrl() == "" {
 		return
 	}
-	for _, line := range [][2]string{
+	printFacts(w, [][2]string{
 		{"token in secret", e.GetSecret()},
 		{"events delivered", fmt.Sprint(e.GetDelivered())},
 		{"last delivery", formatTime(e.GetLastDelivery())},
@@ -72,11 +72,7 @@ func printLineageEndpoint(w io.Writer, e *v1.LineageEndpoint) {
 		{"last drop reason", e.GetDroppedWhy()},
 		{"last attempt failed", e.GetProblem()},
 		{"next step", e.GetHint()},
-	} {
-		if line[1] != "" {
-			row(w, line[0], line[1])
-		}
-	}
+	})
 }
 
 func newLineagePostCmd() *cobra.Command {

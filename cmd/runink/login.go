@@ -19,7 +19,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 )
@@ -35,11 +34,7 @@ you use it and the provider confirms your account.
 On a machine without a browser, --device prints a code to enter on another machine.`,
 		Example: "  runink login\n  runink login --device",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, err := clientconfig.Load()
-			if err != nil {
-				return err
-			}
-			name, ctx, err := selectContext(c, cfg)
+			cfg, name, ctx, err := loadContext(c)
 			if err != nil {
 				return err
 			}
@@ -72,11 +67,7 @@ func newLogoutCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "logout", Short: "Log out of the cluster", Args: cobra.NoArgs, Example: "  runink logout",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, err := clientconfig.Load()
-			if err != nil {
-				return err
-			}
-			name, ctx, err := selectContext(c, cfg)
+			cfg, name, ctx, err := loadContext(c)
 			if err != nil {
 				return err
 			}

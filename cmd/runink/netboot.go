@@ -110,11 +110,7 @@ func serveForCluster(c *cobra.Command, cfg netboot.Config) error {
 }
 
 func dialAsBootServer(c *cobra.Command) (*apiclient.Client, *rotate.Follower, error) {
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return nil, nil, err
-	}
-	name, cc, err := selectContext(c, cfg)
+	cfg, name, cc, err := loadContext(c)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -3,8 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/nodelist"
 	"github.com/runink/runink/internal/overview"
@@ -105,8 +104,8 @@ func usedOfTotal(a, b string) string { return a + "/" + b }
 
 func formatLabels(m map[string]string) string {
 	out := make([]string, 0, len(m))
-	for _, k := range slices.Sorted(maps.Keys(m)) {
-		out = append(out, k+"="+m[k])
+	for k, value := range mapsx.Sorted(m) {
+		out = append(out, k+"="+value)
 	}
 	return strings.Join(out, ",")
 }

@@ -32,12 +32,7 @@ func newNodeForbidCmd() *cobra.Command {
 		Long:    "Undo `runink node allow` and print the remaining allow-list. Nodes that have already joined are not affected.",
 		Example: "  runink node forbid old/runink.efi",
 		RunE: changePrograms(func(c *cobra.Command, api v1.MachineServiceClient, p *v1.BootProgram) (*v1.BootProgram, error) {
-			p, err := api.ForbidProgram(c.Context(), &v1.ForbidProgramRequest{Digest: p.GetDigest(), Revoke: revoke})
-			if err == nil && revoke && !p.GetRevoked() {
-				err = errs.E(errs.Unimplemented, "node forbid", "the binary was removed from the allow-list, but the leader's release cannot revoke it").
-					WithHint("upgrade the control nodes and run the command again")
-			}
-			return p, err
+			return api.ForbidProgram(c.Context(), &v1.ForbidProgramRequest{Digest: p.GetDigest(), Revoke: revoke})
 		}),
 	}
 	c.Flags().BoolVar(&revoke, "revoke", false, "revoke permanently, so that the binary cannot be allowed again or used for an upgrade")

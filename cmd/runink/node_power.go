@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodelist"
+	"github.com/runink/runink/internal/retry"
 )
 
 func newNodeBMCCmd() *cobra.Command {
@@ -151,10 +152,8 @@ func awaitPower(ctx context.Context, power v1.PowerServiceClient, req *v1.Switch
 			}
 			return p, nil
 		}
-		select {
-		case <-time.After(2 * time.Second):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := retry.Sleep(ctx, 2*time.Second); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -55,11 +55,7 @@ machine with that fingerprint.`,
 
 // rootKeys returns the private keys of the context's root CAs. There is more than one during a root CA rotation.
 func rootKeys(c *cobra.Command) (keys []*ecdsa.PrivateKey, err error) {
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return nil, err
-	}
-	name, _, err := selectContext(c, cfg)
+	cfg, name, _, err := loadContext(c)
 	if err != nil {
 		return nil, err
 	}

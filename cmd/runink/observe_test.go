@@ -78,10 +78,10 @@ func TestClusterInspectionCommands(t *testing.T) {
 			t.Errorf("events --kind herd printed\n%s\nwant a table without run events", out)
 		}
 		_, stderr, status := c.run("events", "--since", "99999.0")
-		if status != exitUsage || !strings.Contains(stderr, "ahead") || !strings.Contains(stderr, "hint:") {
+		if status != clibase.ExitUsage || !strings.Contains(stderr, "ahead") || !strings.Contains(stderr, "hint:") {
 			t.Errorf("cursor in the future: status %d, want a usage error with a hint\n%s", status, stderr)
 		}
-		if _, stderr, status := c.run("events", "--kind", "rnu"); status != exitUsage || !strings.Contains(stderr, "--kind") || !strings.Contains(stderr, "hint:") {
+		if _, stderr, status := c.run("events", "--kind", "rnu"); status != clibase.ExitUsage || !strings.Contains(stderr, "--kind") || !strings.Contains(stderr, "hint:") {
 			t.Errorf("unknown kind: status %d, want a usage error with a hint\n%s", status, stderr)
 		}
 	})
@@ -209,7 +209,7 @@ func TestClusterInspectionCommands(t *testing.T) {
 			t.Errorf("events of a stopped run = %v, want START and ABORT", out)
 		}
 		for _, args := range [][]string{{"-o", "openlineage"}, {"analytics/file://in.jsonl", "-o", "openlineage"}, {run, "--up", "-o", "openlineage"}} {
-			if _, stderr, status := c.run(append([]string{"lineage"}, args...)...); status != exitUsage || !strings.Contains(stderr, "hint:") {
+			if _, stderr, status := c.run(append([]string{"lineage"}, args...)...); status != clibase.ExitUsage || !strings.Contains(stderr, "hint:") {
 				t.Errorf("lineage %v: status %d, want a usage error with a hint\n%s", args, status, stderr)
 			}
 		}
@@ -226,8 +226,8 @@ func TestClusterInspectionCommands(t *testing.T) {
 		if status != exitFailed || !strings.Contains(out, "joining") || !strings.Contains(stderr, "node n1 failed these checks: state") {
 			t.Errorf("doctor for a node without an agent: status %d, want a failed state check\n%s%s", status, out, stderr)
 		}
-		if _, _, status := c.run("doctor", "--node", "n9"); status != exitNotFound {
-			t.Errorf("doctor for an unknown node: status %d, want %d", status, exitNotFound)
+		if _, _, status := c.run("doctor", "--node", "n9"); status != clibase.ExitNotFound {
+			t.Errorf("doctor for an unknown node: status %d, want %d", status, clibase.ExitNotFound)
 		}
 	})
 
@@ -376,7 +376,7 @@ func TestManPages(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cli(t, "", "man", file); clibase.ExitCode(err) != exitUsage {
+	if _, err := cli(t, "", "man", file); clibase.ExitCode(err) != clibase.ExitUsage {
 		t.Errorf("man with a file as DIR: error = %v, want a usage error", err)
 	}
 }

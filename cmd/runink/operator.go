@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -57,11 +58,7 @@ The new operator runs "runink operator accept FILE" and then deletes the file.`,
 			if out == "" {
 				return errs.E(errs.Invalid, op, "a value is required").WithField("--out").WithHint("specify the credentials file to write for the new operator")
 			}
-			cfg, err := clientconfig.Load()
-			if err != nil {
-				return err
-			}
-			name, cc, err := selectContext(c, cfg)
+			cfg, name, cc, err := loadContext(c)
 			if err != nil {
 				return err
 			}
@@ -143,7 +140,7 @@ func newOperatorAcceptCmd() *cobra.Command {
 			if contextName == "" {
 				contextName = f.Context.Cluster
 			}
-			if !isDNSLabel(contextName) {
+			if !plan.IsDNSLabel(contextName) {
 				return errs.E(errs.Invalid, op, "%q is not a DNS label", contextName).WithField("--as")
 			}
 			key, err := pki.DecodeKey(f.Key)
@@ -216,11 +213,7 @@ cluster was created. To renew another operator's certificate, revoke that operat
 on that machine. The command also works after the certificate has expired.`,
 		Example: "  runink operator renew",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, err := clientconfig.Load()
-			if err != nil {
-				return err
-			}
-			name, cc, err := selectContext(c, cfg)
+			cfg, name, cc, err := loadContext(c)
 			if err != nil {
 				return err
 			}

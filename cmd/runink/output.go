@@ -47,34 +47,32 @@ func (f *outputFormat) Set(s string) error {
 
 // emit prints m in the format selected by -o. The table function renders the human-readable format.
 func emit(c *cobra.Command, m proto.Message, table func(w io.Writer)) error {
-	form, err := c.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
-	if form == "table" {
-		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
-		table(w)
-		return w.Flush()
-	}
-	data, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)
-	if err != nil {
-		return errs.E(errs.Internal, c.CommandPath(), "%w", err)
-	}
-	return writeObject(c, form, data)
+	return emitWith(c, table, func(form string) error {
+		data, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)
+		if err != nil {
+			return errs.E(errs.Internal, c.CommandPath(), "%w", err)
+		}
+		return writeObject(c, form, data)
+	})
 }
 
 // emitJSON is like emit for values that are not API messages.
 func emitJSON(c *cobra.Command, v any, table func(w io.Writer)) error {
+	return emitWith(c, table, func(form string) error { return writeJSON(c, form, v) })
+}
+
+// emitWith calls table or object, as -o selects.
+func emitWith(c *cobra.Command, table func(w io.Writer), object func(form string) error) error {
 	form, err := c.Flags().GetString("output")
 	if err != nil {
 		return err
 	}
-	if form == "table" {
-		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
-		table(w)
-		return w.Flush()
+	if form != "table" {
+		return object(form)
 	}
-	return writeJSON(c, form, v)
+	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+	table(w)
+	return w.Flush()
 }
 
 // writeJSON writes any value as JSON or YAML. It does not escape < and >, which are common in pipeline conditions.
@@ -149,4 +147,13 @@ func compactLine(w io.Writer, data []byte) error {
 	b.WriteByte('\n')
 	_, err := b.WriteTo(w)
 	return err
+}
+
+// printFacts prints a row for each pair of label and value whose value is not empty.
+func printFacts(w io.Writer, facts [][2]string) {
+	for _, fact := range facts {
+		if fact[1] != "" {
+			row(w, fact[0], fact[1])
+		}
+	}
 }

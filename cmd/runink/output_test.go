@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/clibase"
 )
 
 // withoutOutputFlag lists the commands that have no -o format flag, because they print a short message or raw data.
@@ -99,13 +100,13 @@ func TestJSONAndYAMLMatch(t *testing.T) {
 		status int
 		want   string // expected in the JSON output
 	}{
-		{"check", []string{"check", good}, exitOK, `"diagnostics": []`},
-		{"check of an invalid pipeline", []string{"check", bad}, exitUsage, `"code": "E204"`},
-		{"plan", []string{"plan", good}, exitOK, `"where": "n > 1"`},
-		{"test", []string{"test", good}, exitOK, `"ok": true`},
-		{"build", []string{"build", good, "--out", filepath.Join(t.TempDir(), "p.bundle")}, exitOK, `"digest": "sha256:`},
-		{"run --local", []string{"run", "--local", good}, exitOK, `"rows": 1`},
-		{"context list", []string{"context", "list"}, exitOK, `"current": true`},
+		{"check", []string{"check", good}, clibase.ExitOK, `"diagnostics": []`},
+		{"check of an invalid pipeline", []string{"check", bad}, clibase.ExitUsage, `"code": "E204"`},
+		{"plan", []string{"plan", good}, clibase.ExitOK, `"where": "n > 1"`},
+		{"test", []string{"test", good}, clibase.ExitOK, `"ok": true`},
+		{"build", []string{"build", good, "--out", filepath.Join(t.TempDir(), "p.bundle")}, clibase.ExitOK, `"digest": "sha256:`},
+		{"run --local", []string{"run", "--local", good}, clibase.ExitOK, `"rows": 1`},
+		{"context list", []string{"context", "list"}, clibase.ExitOK, `"current": true`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			asJSON, stderr, status := runink(t, "", append(tc.args, "-o", "json")...)
@@ -134,7 +135,7 @@ func TestJSONAndYAMLMatch(t *testing.T) {
 			if strings.Contains(asYAML, "e+") || strings.Contains(asJSON+asYAML, key) {
 				t.Errorf("the output contains an exponent or the API key:\n%s", asYAML)
 			}
-			if _, stderr, status := runink(t, "", append(tc.args, "-o", "xml")...); status != exitUsage || !strings.Contains(stderr, "--output") {
+			if _, stderr, status := runink(t, "", append(tc.args, "-o", "xml")...); status != clibase.ExitUsage || !strings.Contains(stderr, "--output") {
 				t.Errorf("-o xml: status %d, want a usage error\n%s", status, stderr)
 			}
 		})

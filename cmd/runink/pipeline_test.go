@@ -67,12 +67,12 @@ func TestCheckCommand(t *testing.T) {
 	if out, errOut, status := runink(t, "", "check", local); status != 0 || !strings.Contains(out, "local runs only") {
 		t.Errorf("check with a sink on standard output: status %d, stdout %q, stderr %q; want success for local runs only", status, out, errOut)
 	}
-	if _, errOut, status := runink(t, "", "build", local); status != exitUsage || !strings.Contains(errOut, "standard input and output are not available") {
+	if _, errOut, status := runink(t, "", "build", local); status != clibase.ExitUsage || !strings.Contains(errOut, "standard input and output are not available") {
 		t.Errorf("build with a sink on standard output: status %d, stderr %q; want a usage error", status, errOut)
 	}
 	bad := filepath.Join(pipelineDir(t, strings.Replace(goodDSL, "n > 1", "m > 1", 1)), "p.dsl")
 	_, errOut, status := runink(t, "", "check", bad)
-	if status != exitUsage || !strings.HasPrefix(errOut, bad+":3:24: error[E204]") {
+	if status != clibase.ExitUsage || !strings.HasPrefix(errOut, bad+":3:24: error[E204]") {
 		t.Errorf("check of an invalid pipeline: status %d, want a usage error with E204\n%s", status, errOut)
 	}
 	out, _, status := runink(t, "", "check", "-o", "json", bad)
@@ -82,14 +82,14 @@ func TestCheckCommand(t *testing.T) {
 			Pos        plan.Pos
 		}
 	}
-	if err := json.Unmarshal([]byte(out), &v); err != nil || status != exitUsage || len(v.Diagnostics) == 0 || v.Diagnostics[0].Path != bad || v.Diagnostics[0].Pos.Col != 24 {
+	if err := json.Unmarshal([]byte(out), &v); err != nil || status != clibase.ExitUsage || len(v.Diagnostics) == 0 || v.Diagnostics[0].Path != bad || v.Diagnostics[0].Pos.Col != 24 {
 		t.Errorf("check -o json: status %d, parse error %v; want a diagnostic at column 24\n%s", status, err, out)
 	}
-	if _, _, status := runink(t, "", "check", "nowhere.dsl"); status != exitNotFound {
-		t.Errorf("check of a missing file: status %d, want %d", status, exitNotFound)
+	if _, _, status := runink(t, "", "check", "nowhere.dsl"); status != clibase.ExitNotFound {
+		t.Errorf("check of a missing file: status %d, want %d", status, clibase.ExitNotFound)
 	}
-	if _, _, status := runink(t, "", "check", "-o", "xml", good); status != exitUsage {
-		t.Errorf("check -o xml: status %d, want %d", status, exitUsage)
+	if _, _, status := runink(t, "", "check", "-o", "xml", good); status != clibase.ExitUsage {
+		t.Errorf("check -o xml: status %d, want %d", status, clibase.ExitUsage)
 	}
 }
 
@@ -98,8 +98,8 @@ func TestFmtCommand(t *testing.T) {
 	const tidy = "@sink(\"file://o.csv\")\n\n@dlq(\"file://r.jsonl\")\n"
 	dir := pipelineDir(t, untidy)
 	file := filepath.Join(dir, "p.dsl")
-	if _, _, status := runink(t, "", "fmt", "--check", dir); status != exitUsage {
-		t.Errorf("fmt --check of an unformatted file: status %d, want %d", status, exitUsage)
+	if _, _, status := runink(t, "", "fmt", "--check", dir); status != clibase.ExitUsage {
+		t.Errorf("fmt --check of an unformatted file: status %d, want %d", status, clibase.ExitUsage)
 	}
 	if got, _ := os.ReadFile(file); string(got) != untidy {
 		t.Errorf("file after fmt --check = %q, want it unchanged", got)
@@ -117,7 +117,7 @@ func TestFmtCommand(t *testing.T) {
 	if err := os.WriteFile(file, []byte(broken), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, errOut, status := runink(t, "", "fmt", file); status != exitUsage || !strings.Contains(errOut, "E102") {
+	if _, errOut, status := runink(t, "", "fmt", file); status != clibase.ExitUsage || !strings.Contains(errOut, "E102") {
 		t.Errorf("fmt of an invalid file: status %d, want a usage error with E102\n%s", status, errOut)
 	}
 	if got, _ := os.ReadFile(file); string(got) != broken {
@@ -152,8 +152,8 @@ func TestTestAndBuildCommands(t *testing.T) {
 	if status != 0 || !strings.Contains(out, `"digest": "sha256:`) {
 		t.Errorf("build: status %d, want 0 and a digest\n%s%s", status, out, errOut)
 	}
-	if _, _, status := runink(t, "", "build", "--scenario", "x", file); status != exitNotFound {
-		t.Errorf("build of an unknown scenario: status %d, want %d", status, exitNotFound)
+	if _, _, status := runink(t, "", "build", "--scenario", "x", file); status != clibase.ExitNotFound {
+		t.Errorf("build of an unknown scenario: status %d, want %d", status, clibase.ExitNotFound)
 	}
 	failing := filepath.Join(pipelineDir(t, strings.Replace(goodDSL, "| 2 | 2 ", "| 2 | 3 ", 1)), "p.dsl")
 	out, _, status = runink(t, "", "test", failing)

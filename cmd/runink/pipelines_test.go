@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
+	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 	"github.com/runink/runink/tools/testenv"
@@ -230,7 +231,7 @@ func TestARunKeepsItsInputs(t *testing.T) {
 	if err := os.WriteFile(bad, []byte(strings.Replace(countDSL, "file://out.jsonl", "file://in.jsonl", 1)), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, stderr, status := runink(t, "", "check", bad); status != exitUsage || !strings.Contains(stderr, bad+":12:12: error[E216]") {
+	if _, stderr, status := runink(t, "", "check", bad); status != clibase.ExitUsage || !strings.Contains(stderr, bad+":12:12: error[E216]") {
 		t.Errorf("check: status %d, want a usage error with E216\n%s", status, stderr)
 	}
 	for name, args := range map[string][]string{

@@ -324,18 +324,12 @@ func orDash(s string) string {
 }
 
 func planCPU(r plan.Requires) string {
-	m := r.MilliCPU
-	if m == 0 {
-		m = plan.DefaultMilliCPU
-	}
+	m := cmp.Or(r.MilliCPU, plan.DefaultMilliCPU)
 	return fmt.Sprintf("%.3g", float64(m)/1000)
 }
 
 func planMemory(r plan.Requires) string {
-	b := r.Memory
-	if b == 0 {
-		b = plan.DefaultMemory
-	}
+	b := cmp.Or(r.Memory, plan.DefaultMemory)
 	if b%(1<<30) == 0 {
 		return fmt.Sprintf("%dGi", b>>30)
 	}

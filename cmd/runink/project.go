@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,7 +15,9 @@ import (
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/lang/projectroot"
@@ -44,7 +45,7 @@ func chooseTarget(c *cobra.Command, file *projectfile.File, use targetUse) (stri
 	}
 	candidates := file.Targets
 	if herd := c.Flag("herd"); herd != nil && herd.Changed {
-		candidates = slices.DeleteFunc(slices.Clone(candidates), func(t *projectfile.Target) bool { return t.Herd != "" && t.Herd != herd.Value.String() })
+		candidates = slicesx.Without(candidates, func(t *projectfile.Target) bool { return t.Herd != "" && t.Herd != herd.Value.String() })
 		if len(candidates) == 0 {
 			return "", errs.E(errs.Invalid, c.CommandPath(), "no target of project %s runs in herd %s", file.Name, herd.Value).WithField("--herd").
 				WithHint("add one to %s, or use --target with one of: %s", projectroot.FileName, file.TargetNames())
@@ -58,15 +59,10 @@ func chooseTarget(c *cobra.Command, file *projectfile.File, use targetUse) (stri
 
 // projectRootOf returns the directory of the project that a file or directory belongs to, or "".
 func projectRootOf(path string) string {
-	if isDirectory(path) {
+	if fsx.IsDir(path) {
 		return projectroot.Find(path)
 	}
 	return projectroot.Find(filepath.Dir(path))
-}
-
-func isDirectory(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
 }
 
 // withUpstreamTables is withAnyTables for a file that may belong to a project.
@@ -77,7 +73,7 @@ func withUpstreamTables(ctx context.Context, c *cobra.Command, file string) cont
 }
 
 // isProjectDir reports whether path is the directory of a project, or one below it.
-func isProjectDir(path string) bool { return isDirectory(path) && projectroot.Find(path) != "" }
+func isProjectDir(path string) bool { return fsx.IsDir(path) && projectroot.Find(path) != "" }
 
 // useTarget makes the command compile a single file for the target of its flags.
 func useTarget(c *cobra.Command, file string, use targetUse) error {
@@ -280,7 +276,7 @@ func checkParamsUsed(c *cobra.Command, pipelines []*project.Pipeline, values map
 
 // usedSecrets returns those values of --secret that a pipeline uses.
 func usedSecrets(p *plan.Plan, flags []string) []string {
-	return slices.DeleteFunc(slices.Clone(flags), func(flag string) bool {
+	return slicesx.Without(flags, func(flag string) bool {
 		path, _, _ := strings.Cut(flag, "=")
 		return !slices.ContainsFunc(p.AllSecrets(), func(x plan.Secret) bool { return x.Path == path })
 	})

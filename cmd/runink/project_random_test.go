@@ -24,7 +24,7 @@ func TestRandomProjects(t *testing.T) {
 	for seed := first; seed < first+testenv.Uint(t, "RUNINK_SEEDS", 2); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			g := &projectTrial{t: t, random: rand.New(rand.NewPCG(seed, 0)), dir: filepath.Join(cluster.work, fmt.Sprint(seed)), herd: fmt.Sprint("h", seed)}
-			g.expect(exitOK, nil, "herd", "put", g.herd)
+			g.expect(clibase.ExitOK, nil, "herd", "put", g.herd)
 			next := projectModel{}
 			for range 4 + g.random.IntN(5) {
 				next.addPipeline(g.random)
@@ -91,15 +91,15 @@ func (g *projectTrial) try(m projectModel) {
 	g.checkOut(&m)
 	failed, changes := m.evaluate().failed, m.changesFrom(&g.deployed)
 	g.t.Logf("errors in %q, changes %q", failed, changes)
-	status := exitOK
+	status := clibase.ExitOK
 	if len(failed) > 0 {
-		status = exitUsage
+		status = clibase.ExitUsage
 	}
 	g.expectLines("files with errors", g.filesWithErrors(status), failed)
 	g.expectLines("changes", g.plan(status), changes)
 	apply := []string{"apply", g.dir, "--target", "prod"}
 	if len(failed) > 0 {
-		g.expectRefused(exitUsage, append(apply, "--allow-breaking")...)
+		g.expectRefused(clibase.ExitUsage, append(apply, "--allow-breaking")...)
 		return
 	}
 	if strings.Contains(strings.Join(changes, ""), "breaking") {
@@ -109,10 +109,10 @@ func (g *projectTrial) try(m projectModel) {
 	if g.random.IntN(4) == 0 {
 		g.expectRefused(clibase.ExitConflict, append(apply, "--expect", fmt.Sprint(g.revision+1))...)
 	}
-	g.expect(exitOK, nil, append(apply, "--expect", fmt.Sprint(g.revision))...)
+	g.expect(clibase.ExitOK, nil, append(apply, "--expect", fmt.Sprint(g.revision))...)
 	g.revision += min(len(changes), 1)
 	g.deployed = m
-	g.expectLines("changes after the apply", g.plan(exitOK), nil)
+	g.expectLines("changes after the apply", g.plan(clibase.ExitOK), nil)
 	var names []string
 	for _, s := range g.schedules() {
 		names = append(names, s.Name)
@@ -163,7 +163,7 @@ type listedSchedule struct {
 
 func (g *projectTrial) schedules() []listedSchedule {
 	var list struct{ Schedules []listedSchedule }
-	g.expect(exitOK, &list, "schedule", "list", "--herd", g.herd)
+	g.expect(clibase.ExitOK, &list, "schedule", "list", "--herd", g.herd)
 	return list.Schedules
 }
 
@@ -191,7 +191,7 @@ func (g *projectTrial) injectContradiction() {
 	}
 	g.checkOut(&m)
 	for _, args := range [][]string{{"check"}, {"plan"}, {"apply", "--allow-breaking"}, {"run", "--local"}} {
-		if stderr := g.expectRefused(exitUsage, append(args, g.dir)...); !strings.Contains(stderr, want) {
+		if stderr := g.expectRefused(clibase.ExitUsage, append(args, g.dir)...); !strings.Contains(stderr, want) {
 			g.t.Fatalf("%s printed %s, want %q", args[0], stderr, want)
 		}
 	}
@@ -203,12 +203,12 @@ func (g *projectTrial) injectContradiction() {
 func (g *projectTrial) runLocally() {
 	m := &g.deployed
 	g.checkOut(m)
-	g.expect(exitOK, nil, "run", g.dir, "--local")
+	g.expect(clibase.ExitOK, nil, "run", g.dir, "--local")
 	changed := &m.pipelines[g.random.IntN(len(m.pipelines))]
 	changed.columns[0].add += 100
 	writeTree(g.t, g.dir, map[string]string{changed.path: changed.text()})
 	var outcomes []pipelineOutcome
-	g.expect(exitOK, &outcomes, "run", g.dir, "--local", "--select", changed.name()+"+")
+	g.expect(clibase.ExitOK, &outcomes, "run", g.dir, "--local", "--select", changed.name()+"+")
 	var ran []string
 	for _, outcome := range outcomes {
 		ran = append(ran, outcome.Pipeline)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/project"
 )
@@ -264,8 +265,8 @@ func (o *pipelineOutcome) print(w io.Writer) {
 	if len(o.Partitions) > 0 {
 		facts = append(facts, plural(len(o.Partitions), "partition"))
 	}
-	for _, output := range slices.Sorted(maps.Keys(o.Rows)) {
-		facts = append(facts, fmt.Sprintf("%s to %s", plural(int(o.Rows[output]), "row"), output))
+	for output, rows := range mapsx.Sorted(o.Rows) {
+		facts = append(facts, fmt.Sprintf("%s to %s", plural(int(rows), "row"), output))
 	}
 	if o.Rejected > 0 {
 		facts = append(facts, fmt.Sprint(o.Rejected, " rejected"))

@@ -56,22 +56,22 @@ func expectCommand(t *testing.T, wantStatus int, want string, args ...string) {
 func TestProjectRunsLocally(t *testing.T) {
 	t.Setenv(clientconfig.EnvConfig, filepath.Join(t.TempDir(), "none.json"))
 	enterTaxi(t)
-	expectCommand(t, exitOK, "^taxi: 3 pipelines, 3 tables, for target dev$", "check", ".")
-	expectCommand(t, exitNotFound, "file nope.dsl not found", "check", "nope.dsl")
-	expectCommand(t, exitOK, "^$", "fmt", "--check", ".")
-	expectCommand(t, exitOK, "^1 case passed, 0 failed$", "test", ".")
-	expectCommand(t, exitOK, "partitioned by week in America/New_York, since 2026-03-02 parameter partition string, required; it sets start, end, local_start, local_end source", "plan", "marts/weekly.dsl")
-	expectCommand(t, exitUsage, "needs dates", "run", ".", "--local")
-	expectCommand(t, exitUsage, "is not a date", "run", ".", "--local", "--partition", "2026-03")
-	expectCommand(t, exitUsage, "none of the pipelines has a parameter", "run", ".", "--local", "--partition", "2026-03-02", "--param", "zone=UTC")
-	expectCommand(t, exitUsage, "has no target", "check", ".", "--target", "test")
-	expectCommand(t, exitOK, "^taxi.load.trips: 14 partitions, 42 rows to trips taxi.marts.weekly: 2 partitions, 6 rows to trips_by_week taxi.marts.tips: 3 rows to tips$",
+	expectCommand(t, clibase.ExitOK, "^taxi: 3 pipelines, 3 tables, for target dev$", "check", ".")
+	expectCommand(t, clibase.ExitNotFound, "file nope.dsl not found", "check", "nope.dsl")
+	expectCommand(t, clibase.ExitOK, "^$", "fmt", "--check", ".")
+	expectCommand(t, clibase.ExitOK, "^1 case passed, 0 failed$", "test", ".")
+	expectCommand(t, clibase.ExitOK, "partitioned by week in America/New_York, since 2026-03-02 parameter partition string, required; it sets start, end, local_start, local_end source", "plan", "marts/weekly.dsl")
+	expectCommand(t, clibase.ExitUsage, "needs dates", "run", ".", "--local")
+	expectCommand(t, clibase.ExitUsage, "is not a date", "run", ".", "--local", "--partition", "2026-03")
+	expectCommand(t, clibase.ExitUsage, "none of the pipelines has a parameter", "run", ".", "--local", "--partition", "2026-03-02", "--param", "zone=UTC")
+	expectCommand(t, clibase.ExitUsage, "has no target", "check", ".", "--target", "test")
+	expectCommand(t, clibase.ExitOK, "^taxi.load.trips: 14 partitions, 42 rows to trips taxi.marts.weekly: 2 partitions, 6 rows to trips_by_week taxi.marts.tips: 3 rows to tips$",
 		"run", ".", "--local", "--from", "2026-03-01", "--to", "2026-03-15")
-	expectCommand(t, exitOK, "^taxi.marts.tips: 3 rows to tips$", "run", "marts", "--local", "--select", "tips", "--target", "prod")
+	expectCommand(t, clibase.ExitOK, "^taxi.marts.tips: 3 rows to tips$", "run", "marts", "--local", "--select", "tips", "--target", "prod")
 
 	replaceInFile(t, "data/trips.csv", "2450.00", "24.50")
-	expectCommand(t, exitOK, "weekly: 1 partition, 3 rows", "run", ".", "--local", "--select", "trips+", "--partition", "2026-03-10")
-	expectCommand(t, exitOK, "^n 0$", "sql", "--format", "csv", "SELECT count(*) AS n FROM trips_by_week WHERE fares > 1000")
+	expectCommand(t, clibase.ExitOK, "weekly: 1 partition, 3 rows", "run", ".", "--local", "--select", "trips+", "--partition", "2026-03-10")
+	expectCommand(t, clibase.ExitOK, "^n 0$", "sql", "--format", "csv", "SELECT count(*) AS n FROM trips_by_week WHERE fares > 1000")
 
 	replaceInFile(t, "load/trips.dsl", `on_error=fail)`, `on_error=fail) @quality("rowCount", mustBe=1)`)
 	expectCommand(t, exitFailed, "trips: failed: partition 2026-03-10: .*weekly: skipped: taxi.load.trips has failed .*tips: skipped", "run", ".", "--local", "--partition", "2026-03-10")
@@ -97,12 +97,12 @@ func TestPlanNamesWhatBreaksOutsideTheProject(t *testing.T) {
 	if out, err := exec.Command("sh", "-c", "git init -q && git add . && git -c user.name=ann -c user.email=ann@example.org commit -qm first").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	expectCommand(t, exitUsage, "several targets", "apply", ".")
-	expectCommand(t, exitUsage, "only a part of project", "apply", "marts", "--target", "dev")
-	expectCommand(t, exitNotFound, `herd "prod" of target prod not found`, "plan", ".", "--target", "prod")
-	expectCommand(t, exitOK, `^\+ taxi.load.trips writes trips .* revision 1 \(commit [0-9a-f]{12}\); 3 changes$`, "apply", ".", "--target", "dev")
-	expectCommand(t, exitOK, "taxi.load.trips dev manual America/New_York 0 days active", "schedule", "list")
-	expectCommand(t, exitUsage, "--partition: 2020-01-01 is before the first partition", "backfill", "taxi/load/trips", "--partition", "2020-01-01")
+	expectCommand(t, clibase.ExitUsage, "several targets", "apply", ".")
+	expectCommand(t, clibase.ExitUsage, "only a part of project", "apply", "marts", "--target", "dev")
+	expectCommand(t, clibase.ExitNotFound, `herd "prod" of target prod not found`, "plan", ".", "--target", "prod")
+	expectCommand(t, clibase.ExitOK, `^\+ taxi.load.trips writes trips .* revision 1 \(commit [0-9a-f]{12}\); 3 changes$`, "apply", ".", "--target", "dev")
+	expectCommand(t, clibase.ExitOK, "taxi.load.trips dev manual America/New_York 0 days active", "schedule", "list")
+	expectCommand(t, clibase.ExitUsage, "--partition: 2020-01-01 is before the first partition", "backfill", "taxi/load/trips", "--partition", "2020-01-01")
 
 	writeTree(t, c.work, map[string]string{
 		"contracts/tip.go": "package contracts\n\ntype Tip struct{ TipPercent float64 }\n",
@@ -111,16 +111,16 @@ func TestPlanNamesWhatBreaksOutsideTheProject(t *testing.T) {
 	c.mustRun("schedule", "add", "report.dsl", "--herd", "dev")
 	replaceInFile(t, "marts/tips.dsl", "AS tip_percent", "AS share")
 	const change = "^~ taxi.marts.tips breaking: removes column tips.tip_percent; adds column tips.share breaks report: out.tip_percent "
-	expectCommand(t, exitOK, change, "plan", ".", "--target", "dev")
+	expectCommand(t, clibase.ExitOK, change, "plan", ".", "--target", "dev")
 	expectCommand(t, clibase.ExitConflict, change+".*breaking change", "apply", ".", "--target", "dev")
-	expectCommand(t, exitOK, "revision 2 .* with uncommitted changes", "apply", ".", "--target", "dev", "--allow-breaking")
+	expectCommand(t, clibase.ExitOK, "revision 2 .* with uncommitted changes", "apply", ".", "--target", "dev", "--allow-breaking")
 
 	if err := os.Remove("marts/tips.dsl"); err != nil {
 		t.Fatal(err)
 	}
-	expectCommand(t, exitOK, "^- taxi.marts.tips table tips is kept, but no longer updated for report", "plan", ".", "--target", "dev")
+	expectCommand(t, clibase.ExitOK, "^- taxi.marts.tips table tips is kept, but no longer updated for report", "plan", ".", "--target", "dev")
 	replaceInFile(t, "load/trips.dsl", "@partitioned", "@param(limit) @partitioned")
-	expectCommand(t, exitUsage, `^load/trips.dsl:2:1: error\[E221\]: the pipeline cannot be scheduled`, "apply", ".", "--target", "dev")
+	expectCommand(t, clibase.ExitUsage, `^load/trips.dsl:2:1: error\[E221\]: the pipeline cannot be scheduled`, "apply", ".", "--target", "dev")
 }
 
 //test:covers pipeline/compile/gotypes pipeline/project
@@ -133,8 +133,8 @@ func TestSharedGoStepRuns(t *testing.T) {
 		"load/a.dsl": "@use(\"lib/maths\")\nScenario: A\n\n@source(\"file://in.csv\", on_error=fail) @contract(\"maths.Row\")\n\n" +
 			"@step(\"maths.Double\", on_error=fail)\n\n@sink(\"table://doubled\", on_error=fail)\n",
 	})
-	expectCommand(t, exitOK, "^shop.load.a: 1 row to doubled$", "run", ".", "--local")
-	expectCommand(t, exitOK, "^n 42$", "sql", "--format", "csv", "FROM doubled")
+	expectCommand(t, clibase.ExitOK, "^shop.load.a: 1 row to doubled$", "run", ".", "--local")
+	expectCommand(t, clibase.ExitOK, "^n 42$", "sql", "--format", "csv", "FROM doubled")
 }
 
 func TestSharedFilesAsPeopleWriteThem(t *testing.T) {
@@ -148,7 +148,7 @@ func TestSharedFilesAsPeopleWriteThem(t *testing.T) {
 		expectCommand(t, status, want, "run", "p.dsl", "--local")
 	}
 	inUTF16 := "\xff\xfe" + strings.Join(strings.Split("SELECT 1 AS a\r\n", ""), "\x00") + "\x00"
-	check(exitOK, "stdout 1 4 ", `"lib/money"`, inUTF16)
-	check(exitUsage, "this line has a no-break space", `"lib/money"`, "SELECT\n1\u00a0AS a")
-	check(exitUsage, "separate the parts of a path with /", `"lib\\money"`, "SELECT 1 AS a")
+	check(clibase.ExitOK, "stdout 1 4 ", `"lib/money"`, inUTF16)
+	check(clibase.ExitUsage, "this line has a no-break space", `"lib/money"`, "SELECT\n1\u00a0AS a")
+	check(clibase.ExitUsage, "separate the parts of a path with /", `"lib\\money"`, "SELECT 1 AS a")
 }

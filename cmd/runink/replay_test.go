@@ -42,8 +42,8 @@ func TestReplayOfAFile(t *testing.T) {
 		status int
 		want   []string
 	}{
-		{"equal", decisionsFile(t, func(*scheduler.Decision) {}), nil, exitOK, []string{"SEQ", "equal"}},
-		{"nothing", "", nil, exitOK, []string{"no decisions"}},
+		{"equal", decisionsFile(t, func(*scheduler.Decision) {}), nil, clibase.ExitOK, []string{"SEQ", "equal"}},
+		{"nothing", "", nil, clibase.ExitOK, []string{"no decisions"}},
 		{
 			"another node", decisionsFile(t, func(d *scheduler.Decision) { d.Placed[0].Assign[1].Node = "n9" }), nil,
 			exitFailed,
@@ -55,7 +55,7 @@ func TestReplayOfAFile(t *testing.T) {
 			exitFailed,
 			[]string{`"different": 1`, `"recorded": ""`, `"equal": false`, `"equal": true`},
 		},
-		{"the last one", decisionsFile(t, func(d *scheduler.Decision) { d.Placed = nil }), []string{"--last", "1"}, exitOK, []string{"equal"}},
+		{"the last one", decisionsFile(t, func(d *scheduler.Decision) { d.Placed = nil }), []string{"--last", "1"}, clibase.ExitOK, []string{"equal"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "decisions.jsonl")
@@ -63,7 +63,7 @@ func TestReplayOfAFile(t *testing.T) {
 				t.Fatal(err)
 			}
 			out, err := cli(t, "", append([]string{"replay", path}, tc.args...)...)
-			status := exitOK
+			status := clibase.ExitOK
 			if err != nil {
 				status = clibase.ExitCode(err)
 			}
@@ -105,7 +105,7 @@ func TestReplayRejectsInvalidFiles(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tc.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := cli(t, "", "replay", path); clibase.ExitCode(err) != exitUsage || !strings.HasPrefix(err.Error(), path+tc.place+":") || hint(err) == "" {
+		if _, err := cli(t, "", "replay", path); clibase.ExitCode(err) != clibase.ExitUsage || !strings.HasPrefix(err.Error(), path+tc.place+":") || hint(err) == "" {
 			t.Errorf("%s: error = %v (hint %q), want a usage error at %s with a hint", name, err, hint(err), tc.place)
 		}
 	}
@@ -127,7 +127,7 @@ func FuzzDecisions(f *testing.F) {
 		}
 		all, err := readDecisions(strings.NewReader(text), "file")
 		if err != nil {
-			if clibase.ExitCode(err) != exitUsage {
+			if clibase.ExitCode(err) != clibase.ExitUsage {
 				t.Errorf("readDecisions error = %v, want a usage error", err)
 			}
 			return

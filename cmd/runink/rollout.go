@@ -3,8 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +12,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/nodelist"
 	"github.com/runink/runink/internal/rollout"
 )
@@ -150,8 +149,8 @@ func countPhases(r *v1.Rollout) string {
 		counts[s.Phase]++
 	}
 	var parts []string
-	for _, phase := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, fmt.Sprint(counts[phase], " ", phase))
+	for phase, count := range mapsx.Sorted(counts) {
+		parts = append(parts, fmt.Sprint(count, " ", phase))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -58,7 +58,7 @@ const (
 )
 
 func kindOfPath(path string) runKind {
-	if isDirectory(path) {
+	if fsx.IsDir(path) {
 		return projectKind
 	}
 	return pipelineKind

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
-	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/migrate"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
@@ -94,11 +93,11 @@ func (s clusterCheckpoints) changes(ctx context.Context, p *plan.Plan, l checkpo
 
 func comparisonOf(herd, pipeline string, l checkpoint.Layout) *v1.CompareStreamRequest {
 	req := &v1.CompareStreamRequest{Herd: herd, Name: pipeline}
-	for _, block := range slices.Sorted(maps.Keys(l.States)) {
-		req.States = append(req.States, &v1.BlockLayout{Block: block, Shape: l.States[block].Shape, Fields: l.States[block].Fields, Origins: l.States[block].Origins})
+	for block, state := range mapsx.Sorted(l.States) {
+		req.States = append(req.States, &v1.BlockLayout{Block: block, Shape: state.Shape, Fields: state.Fields, Origins: state.Origins})
 	}
-	for _, block := range slices.Sorted(maps.Keys(l.Outputs)) {
-		req.Outputs = append(req.Outputs, &v1.OutputLayout{Block: block, Uri: l.Outputs[block].URI, Columns: l.Outputs[block].Columns})
+	for block, output := range mapsx.Sorted(l.Outputs) {
+		req.Outputs = append(req.Outputs, &v1.OutputLayout{Block: block, Uri: output.URI, Columns: output.Columns})
 	}
 	return req
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +21,7 @@ import (
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/heap"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
@@ -225,11 +225,11 @@ func localProgram(c *cobra.Command, p *plan.Plan, dir, displayDir string, params
 		return nil, err
 	}
 	args := append([]string{"local", "-dir", dir, "-shown", displayDir}, streamArgs(stream)...)
-	for _, k := range slices.Sorted(maps.Keys(params)) {
-		args = append(args, "-param", k+"="+params[k])
+	for k, value := range mapsx.Sorted(params) {
+		args = append(args, "-param", k+"="+value)
 	}
-	for _, k := range slices.Sorted(maps.Keys(inputs)) {
-		args = append(args, "-input", k+"="+inputs[k])
+	for k, input := range mapsx.Sorted(inputs) {
+		args = append(args, "-input", k+"="+input)
 	}
 	for _, b := range p.Blocks {
 		for _, text := range warned[b.Name] {
@@ -389,8 +389,8 @@ func printMetrics(w io.Writer, bySlice map[string][]sdk.Metric) {
 	}
 	fmt.Fprintln(w)
 	row(w, "METRIC", "SLICE", "COUNT", "MEAN")
-	for _, slice := range slices.Sorted(maps.Keys(bySlice)) {
-		for _, m := range bySlice[slice] {
+	for slice, measured := range mapsx.Sorted(bySlice) {
+		for _, m := range measured {
 			mean := "-"
 			if len(m.Bounds) > 0 && m.Count > 0 {
 				mean = fmt.Sprintf("%.6g", m.Sum/float64(m.Count))

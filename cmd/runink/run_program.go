@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +18,8 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
@@ -96,12 +97,7 @@ func (f *programFlags) spec(c *cobra.Command, herd, program string) (*v1.JobSpec
 	memory, memoryErr := parseSize("--mem", f.memory)
 	scratch, scratchErr := parseSize("--scratch", f.scratch)
 	workDir, dirErr := syscall.Getwd() // resolves symlinks, which may not exist inside the job
-	absolute := func(name string) string {
-		if filepath.IsAbs(name) {
-			return filepath.Clean(name)
-		}
-		return filepath.Join(workDir, name)
-	}
+	absolute := func(name string) string { return cmdline.Absolute(workDir, name) }
 	s := &v1.JobSpec{
 		Name: cmp.Or(f.name, filepath.Base(program)), Command: program, Herd: herd, Partition: f.partition, Labels: f.labels, WorkDir: absolute(f.dir),
 		Nodes: f.nodes, Tasks: f.nodes, TasksPerNode: 1, CpusPerTask: f.cpus, Memory: memory, Scratch: scratch,
@@ -130,8 +126,8 @@ func (f *programFlags) script(args []string, submitHost, attach bool) (*v1.JobSc
 	} else if f.terminal {
 		env = terminalVariables()
 	}
-	for _, name := range slices.Sorted(maps.Keys(envFlags)) {
-		env = append(env, name+"="+envFlags[name])
+	for name, value := range mapsx.Sorted(envFlags) {
+		env = append(env, name+"="+value)
 	}
 	switch {
 	case f.nodes > 1 && f.terminal:
@@ -141,7 +137,7 @@ func (f *programFlags) script(args []string, submitHost, attach bool) (*v1.JobSc
 	}
 	umask := syscall.Umask(0o077)
 	syscall.Umask(umask)
-	return &v1.JobScript{Kind: job.KindProgram, Args: asBytes(args), Env: asBytes(env), Umask: uint32(umask), Terminal: f.terminal, AwaitAttach: attach}, nil
+	return &v1.JobScript{Kind: job.KindProgram, Args: cmdline.AsBytes(args), Env: cmdline.AsBytes(env), Umask: uint32(umask), Terminal: f.terminal, AwaitAttach: attach}, nil
 }
 
 func runProgram(c *cobra.Command, args []string, run runFlags, f *programFlags) error {
@@ -178,11 +174,4 @@ func runProgram(c *cobra.Command, args []string, run runFlags, f *programFlags) 
 		fmt.Fprintln(w, resp.Id)
 		fmt.Fprintf(c.ErrOrStderr(), "submitted; follow it with `runink attach %d`\n", resp.Id)
 	})
-}
-
-func asBytes(texts []string) (out [][]byte) {
-	for _, text := range texts {
-		out = append(out, []byte(text))
-	}
-	return out
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/cmd/runink/clibase"
 )
 
 func TestWatchedFiles(t *testing.T) {
@@ -47,7 +49,7 @@ func TestWatchRunsAgain(t *testing.T) {
 		t.Error(err)
 	}
 	for want, args := range map[string][]string{"requires --local": {"p.dsl"}, "standard input": {"p.dsl", "--local", "-i", "t=-"}, "no such file": {"none.dsl", "--local"}} {
-		if _, stderr, status := runink(t, "", append([]string{"run", "--watch"}, args...)...); status == exitOK || !strings.Contains(stderr, want) {
+		if _, stderr, status := runink(t, "", append([]string{"run", "--watch"}, args...)...); status == clibase.ExitOK || !strings.Contains(stderr, want) {
 			t.Errorf("%q: got %q and status %d, want %q", args, stderr, status, want)
 		}
 	}

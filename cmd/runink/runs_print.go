@@ -11,7 +11,9 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/data/quality"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/overview"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -30,7 +32,7 @@ func printRunOrSummary(w io.Writer, r *v1.Run, isBrief bool) {
 		fmt.Fprintln(w)
 		printCounts(w, counts)
 	}
-	printQuality(w, slices.DeleteFunc(slices.Clone(r.Quality), (*v1.QualityResult).GetPassed))
+	printQuality(w, slicesx.Without(r.Quality, (*v1.QualityResult).GetPassed))
 	if len(r.Outputs) > 0 {
 		fmt.Fprintln(w)
 		printOutputs(w, r)
@@ -130,8 +132,7 @@ func printStages(w io.Writer, scaling *v1.RunScaling) {
 // printCounts prints each block's row counts and its most frequent rejection reason.
 func printCounts(w io.Writer, counts map[string]*v1.BlockCount) {
 	row(w, "BLOCK", "ROWS IN", "ROWS OUT", "REJECTED", "MOSTLY BECAUSE")
-	for _, b := range slices.Sorted(maps.Keys(counts)) {
-		c := counts[b]
+	for b, c := range mapsx.Sorted(counts) {
 		reason := c.Why
 		if n := rejections(c); reason != "" && c.WhyRows < n {
 			reason += fmt.Sprintf(" (%d)", c.WhyRows)
@@ -223,11 +224,11 @@ func rejections(c *v1.BlockCount) (n int64) {
 func printRejected(w io.Writer, r *v1.Run) {
 	row(w, "BLOCK", "KIND", "ROWS")
 	_, counts := overview.CollapseQueries(r.Blocks, r.Counts)
-	for _, b := range slices.Sorted(maps.Keys(counts)) {
-		rej := counts[b].Rejected
-		for _, k := range slices.Sorted(maps.Keys(rej)) {
-			if rej[k] > 0 {
-				row(w, b, k, rej[k])
+	for b, count := range mapsx.Sorted(counts) {
+		rej := count.Rejected
+		for k, rows := range mapsx.Sorted(rej) {
+			if rows > 0 {
+				row(w, b, k, rows)
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/project"
 )
 
@@ -93,7 +94,7 @@ func findSchedule(c *cobra.Command, cl v1.ScheduleServiceClient, herd, name stri
 	if err != nil {
 		return nil, err
 	}
-	found := slices.DeleteFunc(slices.Clone(resp.Schedules), func(s *v1.Schedule) bool { return s.Name != name })
+	found := slicesx.Without(resp.Schedules, func(s *v1.Schedule) bool { return s.Name != name })
 	if len(found) == 0 {
 		found = slices.DeleteFunc(resp.Schedules, func(s *v1.Schedule) bool { return !project.IsShortName(name, s.Name) })
 	}

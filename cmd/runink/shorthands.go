@@ -12,13 +12,7 @@ import (
 // Short names for the parts of package clibase that are used throughout this package.
 
 const (
-	exitOK          = clibase.ExitOK
 	exitFailed      = clibase.ExitFailed
-	exitUsage       = clibase.ExitUsage
-	exitNotFound    = clibase.ExitNotFound
-	exitDenied      = clibase.ExitDenied
-	exitUnavailable = clibase.ExitUnavailable
-	exitExhausted   = clibase.ExitExhausted
 	exitInterrupted = clibase.ExitInterrupted
 )
 

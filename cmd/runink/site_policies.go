@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +14,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // hoursFlag is a flag in hours that sets an optional number of seconds.
@@ -88,8 +87,8 @@ func newSubmitFilterCmd() *cobra.Command {
 			row(w, "NAME", "WHEN", "ACTION", "MESSAGE")
 			for _, f := range s.Filters {
 				var options []string
-				for _, name := range slices.Sorted(maps.Keys(f.Set)) {
-					options = append(options, name+"="+f.Set[name])
+				for name, value := range mapsx.Sorted(f.Set) {
+					options = append(options, name+"="+value)
 				}
 				row(w, f.Name, f.When, cmp.Or(strings.Join(options, " "), "reject"), f.Message)
 			}

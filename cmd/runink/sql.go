@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/infer"
@@ -37,7 +37,7 @@ func newSQLCmd() *cobra.Command {
 func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
 	ctx, p := c.Context(), q.Plan
 	filesOnly := *p
-	filesOnly.Blocks = slices.DeleteFunc(slices.Clone(p.Blocks), func(b plan.Block) bool { return b.ManagedTable() != "" })
+	filesOnly.Blocks = slicesx.Without(p.Blocks, func(b plan.Block) bool { return b.ManagedTable() != "" })
 	paths, err := local.Paths(&filesOnly, q.Dir, q.Params, nil) // The download must not overwrite an input.
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -28,7 +29,7 @@ authenticates both ends, so SSH needs no keys. Add these lines to ~/.ssh/config,
 		RunE: func(c *cobra.Command, args []string) error {
 			const server = "/bundle/" + job.SSHServerName
 			id, node, _ := strings.Cut(strings.TrimPrefix(args[0], "job-"), ".")
-			err := execute(c, id, node, &v1.StepShape{}, &v1.StepLaunch{Args: asBytes([]string{server}), PreserveEnv: true}, nil)
+			err := execute(c, id, node, &v1.StepShape{}, &v1.StepLaunch{Args: cmdline.AsBytes([]string{server}), PreserveEnv: true}, nil)
 			if e, ok := errors.AsType[*errs.Error](err); ok && strings.Contains(e.Error(), server) {
 				return e.WithHint("the job's node has no SSH server; use `runink exec %s -- bash`", id)
 			}

@@ -144,23 +144,23 @@ func TestSynthCommand(t *testing.T) {
 		args, want string
 		status     int
 	}{
-		{"two.dsl --source b --rows 0", "price,day,more\n", exitOK},
-		{"c.yaml --rows 0 --format json", "[\n]\n", exitOK},
-		{"c.yaml --rows 0 --break price:min", `{"price":-0.01,`, exitOK},
-		{"all/row.go#Row --rows 2", `{"id":2,`, exitOK},
-		{"all/row.go --rows 0 --break all", "no value was found that breaks loose:pattern", exitOK},
-		{"all/row.go --break small:min", "found no value that breaks small:min", exitNotFound},
-		{"all/row.go --break email:min", "email:min is not a rule that a jsonl row can break", exitUsage},
-		{"all/row.go --break email", "is not COLUMN:RULE", exitUsage},
-		{"none/row.go", `found no value for column "n"`, exitUsage},
-		{"two.dsl", "--source must be one of: a, b", exitUsage},
-		{"c.yaml --format xls", "supported formats: csv", exitUsage},
-		{"c.yaml --rows -1", "must not be negative", exitUsage},
+		{"two.dsl --source b --rows 0", "price,day,more\n", clibase.ExitOK},
+		{"c.yaml --rows 0 --format json", "[\n]\n", clibase.ExitOK},
+		{"c.yaml --rows 0 --break price:min", `{"price":-0.01,`, clibase.ExitOK},
+		{"all/row.go#Row --rows 2", `{"id":2,`, clibase.ExitOK},
+		{"all/row.go --rows 0 --break all", "no value was found that breaks loose:pattern", clibase.ExitOK},
+		{"all/row.go --break small:min", "found no value that breaks small:min", clibase.ExitNotFound},
+		{"all/row.go --break email:min", "email:min is not a rule that a jsonl row can break", clibase.ExitUsage},
+		{"all/row.go --break email", "is not COLUMN:RULE", clibase.ExitUsage},
+		{"none/row.go", `found no value for column "n"`, clibase.ExitUsage},
+		{"two.dsl", "--source must be one of: a, b", clibase.ExitUsage},
+		{"c.yaml --format xls", "supported formats: csv", clibase.ExitUsage},
+		{"c.yaml --rows -1", "must not be negative", clibase.ExitUsage},
 		{"book.dsl", "writing xlsx files is not supported", clibase.ExitCode(errs.E(errs.Unimplemented, "", ""))},
-		{"rows.csv", "is not a FILE.dsl", exitUsage},
+		{"rows.csv", "is not a FILE.dsl", clibase.ExitUsage},
 	} {
 		out, stderr, status := runink(t, "", append([]string{"synth"}, strings.Fields(tt.args)...)...)
-		if status != tt.status || !strings.Contains(out+stderr, tt.want) || status != exitOK && out != "" {
+		if status != tt.status || !strings.Contains(out+stderr, tt.want) || status != clibase.ExitOK && out != "" {
 			t.Errorf("synth %s: status %d, want %d and output containing %q\n%s%s", tt.args, status, tt.status, tt.want, out, stderr)
 		}
 	}

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/system"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/internal/trust/signer"
@@ -130,8 +129,8 @@ func putSystem(c *cobra.Command, api *apiclient.Client, name, sourcePath, keys, 
 	if n := len(p.OmittedPaths); n > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "skipped %d files and directories that no job could read, such as /%s\n", n, strings.Join(p.OmittedPaths[:min(n, 3)], ", /"))
 	}
-	for _, feature := range slices.Sorted(maps.Keys(p.Unsupported)) {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: the system contains /%s, but Runink does not support %s; see docs/jobs/commands.md for alternatives\n", p.Unsupported[feature], feature)
+	for feature, path := range mapsx.Sorted(p.Unsupported) {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: the system contains /%s, but Runink does not support %s; see docs/jobs/commands.md for alternatives\n", path, feature)
 	}
 	digest, _, err := newUploader(api, system.Owner, c.ErrOrStderr()).file(ctx, name, p.File)
 	if err != nil {

@@ -4,9 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/lang"
@@ -157,8 +156,8 @@ func printDefinition(w io.Writer, herd string, d *v1.TableDefinition) {
 		return
 	}
 	text := strings.TrimSpace(d.Query) + d.Uri
-	for _, key := range slices.Sorted(maps.Keys(d.Options)) {
-		text += fmt.Sprintf(", %s=%q", key, d.Options[key])
+	for key, value := range mapsx.Sorted(d.Options) {
+		text += fmt.Sprintf(", %s=%q", key, value)
 	}
 	if d.Dataset != "" {
 		text += "\nin the catalog: " + herd + "/" + d.Dataset

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
 	"slices"
 	"time"
@@ -172,7 +171,7 @@ func (t *top) readEvents(ctx context.Context) error {
 		t.events = slices.Insert(t.events[:min(len(t.events), int(t.limit)-1)], 0, e)
 		return nil
 	})
-	if t.cursor != "" && (errors.Is(err, errs.Conflict) || errors.Is(err, errs.Invalid)) {
+	if t.cursor != "" && errs.IsAny(err, errs.Conflict, errs.Invalid) {
 		t.cursor, t.events = "", nil
 		return t.readEvents(ctx)
 	}

@@ -24,11 +24,7 @@ anyone who has the printed address can act with your permissions.
 Control nodes also serve the web UI directly, at https://HOST:7460/ui/.`,
 		Example: "  runink ui\n  runink ui --listen 127.0.0.1:8080",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, err := clientconfig.Load()
-			if err != nil {
-				return err
-			}
-			name, ctx, err := selectContext(c, cfg)
+			cfg, name, ctx, err := loadContext(c)
 			if err != nil {
 				return err
 			}

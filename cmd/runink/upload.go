@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/units"
@@ -54,7 +54,7 @@ func (u *uploader) file(ctx context.Context, label, path string) (string, int64,
 	if err != nil {
 		return "", 0, errs.E(errs.Invalid, op, "%w", err).WithField(label)
 	}
-	digest := "sha256:" + hex.EncodeToString(sum.Sum(nil))
+	digest := blobdir.Digest(sum)
 	if u.isDryRun {
 		return digest, n, nil
 	}
@@ -75,7 +75,7 @@ func (u *uploader) file(ctx context.Context, label, path string) (string, int64,
 		}
 		// A control node returns Conflict if it does not have the part of the file that was already uploaded. The
 		// next attempt asks for the offset again.
-		retryable := errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Conflict) || errors.Is(err, errs.Timeout)
+		retryable := errs.IsAny(err, errs.Unavailable, errs.Conflict, errs.Timeout)
 		if !retryable || try == uploadRetries || ctx.Err() != nil {
 			return "", 0, err
 		}

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -93,7 +92,7 @@ func followRun(ctx context.Context, api *apiclient.Client, id string, show func(
 		if ctx.Err() != nil {
 			return nil, errs.E(errs.Timeout, "watch run "+id, "interrupted; the run continues").WithHint("runink watch %s", id)
 		}
-		if failures++; failures > 20 || !errors.Is(err, errs.Unavailable) && !errors.Is(err, io.EOF) && !errors.Is(err, errs.Timeout) {
+		if failures++; failures > 20 || !errs.IsAny(err, errs.Unavailable, io.EOF, errs.Timeout) {
 			return nil, err
 		}
 		if err := retry.Sleep(ctx, 200*time.Millisecond); err != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -22,7 +23,7 @@ func (p *protocol) check() error {
 	if p.MinReaderVersion < 1 || p.MinReaderVersion > 3 {
 		return errUnsupported("reader version %d", p.MinReaderVersion)
 	}
-	unknown := slices.DeleteFunc(slices.Clone(p.ReaderFeatures), func(name string) bool { return slices.Contains(knownFeatures, name) })
+	unknown := slicesx.Without(p.ReaderFeatures, func(name string) bool { return slices.Contains(knownFeatures, name) })
 	if len(unknown) > 0 {
 		return errUnsupported("the reader feature %s", strings.Join(unknown, " and "))
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io"
+	"maps"
 	"net/http"
 	"strings"
 
@@ -62,9 +63,7 @@ func get(ctx context.Context, c *http.Client, p *parsedEndpoint, extraHeaders ht
 		return nil, err
 	}
 	r.Header = p.header.Clone()
-	for name, values := range extraHeaders {
-		r.Header[name] = values
-	}
+	maps.Copy(r.Header, extraHeaders)
 	r.Header.Set("Accept-Encoding", "identity") // ranges would otherwise refer to the compressed bytes
 	resp, err := c.Do(r)
 	if err != nil {

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // cascade is a foreign key through which a change of the parent table can change a followed table, directly or through
@@ -52,9 +54,7 @@ func (s *server) cascadesInto(ctx context.Context, name tableName) (all []cascad
 		for _, c := range parseCascades(tokenize(create, true), tables[i].Database) {
 			c.Parent, c.Child = s.canonical(c.Parent), tables[i]
 			all = append(all, c)
-			if !slices.Contains(tables, c.Parent) {
-				tables = append(tables, c.Parent)
-			}
+			tables = slicesx.AppendNew(tables, c.Parent)
 		}
 	}
 	return all, nil

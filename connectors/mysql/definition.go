@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
@@ -126,7 +127,7 @@ func (s *server) inspect(ctx context.Context, name tableName, wanted []string) (
 	if len(byName) == 0 {
 		return d, errAltered
 	}
-	d.Absent = slices.DeleteFunc(slices.Clone(wanted), func(name string) bool { return hasField(d.Columns, name) })
+	d.Absent = slicesx.Without(wanted, func(name string) bool { return hasField(d.Columns, name) })
 	key, err := s.queryStrings(ctx, "SELECT column_name, CAST(sub_part AS CHAR) FROM information_schema.statistics WHERE index_name = 'PRIMARY' AND "+name.condition()+" ORDER BY seq_in_index")
 	if err != nil {
 		return d, err

@@ -122,7 +122,7 @@ func (r *cdcReader) loadTables(ctx context.Context) error {
 		}
 		t := &followedTable{tableState: stored[source.Block], source: source, changes: &r.changes[i], decoders: map[tableName]*logDecoder{}}
 		if source.New || t.tableState == nil || t.Name != name {
-			t.tableState = &tableState{definition: definition{Name: name}}
+			t.tableState = &tableState{Name: name}
 			r.markStale(t)
 		} else if slices.ContainsFunc(source.Wanted, func(c string) bool { return !hasField(t.Columns, c) && !slices.Contains(t.Absent, c) }) {
 			r.markStale(t)

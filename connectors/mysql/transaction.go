@@ -12,6 +12,7 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -228,13 +229,11 @@ func (r *cdcReader) handleStatement(h *replication.EventHeader, e *replication.Q
 }
 
 func (tx *transaction) touch(name tableName) {
-	if !slices.Contains(tx.touched, name) {
-		tx.touched = append(tx.touched, name)
-	}
+	tx.touched = slicesx.AppendNew(tx.touched, name)
 }
 
 func (r *cdcReader) touchedBy(tx *transaction) []*followedTable {
-	return slices.DeleteFunc(slices.Clone(r.tables), func(t *followedTable) bool { return !slices.ContainsFunc(tx.touched, t.dependsOn) })
+	return slicesx.Filter(r.tables, func(t *followedTable) bool { return slices.ContainsFunc(tx.touched, t.dependsOn) })
 }
 
 func (r *cdcReader) buffer(ctx context.Context, e *replication.RowsEvent) error {

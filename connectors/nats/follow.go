@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -73,9 +74,7 @@ func (p *parsedEndpoint) watch(ctx context.Context, js jetstream.JetStream, feed
 			}
 		}
 		known = names
-		select {
-		case <-time.After(watchInterval):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, watchInterval) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -278,7 +278,7 @@ func (f *bootstrapper) write(req *v1.BootstrapRequest, operator string, seed clu
 	}
 	n := identity.Node{
 		Name: c.Node, Role: string(c.Role), Key: f.s.fingerprint, WireGuard: wireGuardKey,
-		Addresses: addressStrings(o.Addresses()), APIPort: port(f.s.ln.inner.Addr().String()), RaftPort: port(o.RaftListen),
+		Addresses: addressStrings(o.Addresses()), APIPort: nodecfg.PortOf(f.s.ln.inner.Addr().String()), RaftPort: nodecfg.PortOf(o.RaftListen),
 		RaftID: c.Node + "-" + generation, Generation: generation,
 	}
 	payload := identity.Bootstrap{
@@ -362,10 +362,7 @@ func (s *server) bootstrapCluster(ctx context.Context, m pki.Member) error {
 	if err := s.o.NodeDir.SaveMember(m); err != nil {
 		return err
 	}
-	if err := os.Remove(s.o.NodeDir.Path(bootstrapFile)); err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, op, os.Remove(s.o.NodeDir.Path(bootstrapFile)))
 }
 
 // commitBootstrap commits the cluster's first entry and is safe to retry. It needs no request ID, because the

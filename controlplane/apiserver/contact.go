@@ -94,7 +94,7 @@ func (s *server) recordedAddresses(ctx context.Context) (all []string, _ error) 
 func (s *server) location() *v1.ControlLocation {
 	return &v1.ControlLocation{
 		Node: s.o.Config.Node, Addresses: addressStrings(s.o.Addresses()),
-		ApiPort: uint32(port(s.ln.inner.Addr().String())), RaftPort: uint32(port(s.o.RaftListen)),
+		ApiPort: uint32(nodecfg.PortOf(s.ln.inner.Addr().String())), RaftPort: uint32(nodecfg.PortOf(s.o.RaftListen)),
 	}
 }
 

@@ -134,7 +134,7 @@ func (s *server) updateIdentity(ctx context.Context) error {
 	}
 	u := identity.NodeUpdate{
 		Name: s.host.Node, Key: s.fingerprint, Addresses: addressStrings(addrs),
-		APIPort: port(s.ln.inner.Addr().String()), RaftPort: port(s.o.RaftListen),
+		APIPort: nodecfg.PortOf(s.ln.inner.Addr().String()), RaftPort: nodecfg.PortOf(s.o.RaftListen),
 	}
 	authority := s.host.Issuer.Authority()
 	issuerChanged := c.Generation > 0 && (n.Authority != authority || n.CA != s.o.Config.CA)
@@ -259,19 +259,6 @@ func addressStrings(addrs []netip.Addr) []string {
 		out[i] = a.String()
 	}
 	return out
-}
-
-// port returns the port of a host:port address, or 0 if it has none.
-func port(addr string) uint16 {
-	_, p, err := net.SplitHostPort(addr)
-	if err != nil {
-		return 0
-	}
-	n, err := strconv.ParseUint(p, 10, 16)
-	if err != nil {
-		return 0
-	}
-	return uint16(n)
 }
 
 func firstOr(list []string, fallback string) string {

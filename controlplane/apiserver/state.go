@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/trust/seal"
 )
 
@@ -104,11 +105,7 @@ func directory() model.Directory {
 		},
 		Nodes: func(r barn.Reader) ([]model.Member, error) {
 			all, err := identity.Nodes(r)
-			out := make([]model.Member, len(all))
-			for i, n := range all {
-				out[i] = member(n)
-			}
-			return out, err
+			return slicesx.Map(all, member), err
 		},
 		Herd: func(r barn.Reader, name string) (scheduler.Resources, bool, error) {
 			h, ok, err := identity.ReadHerd(r, name)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"hash/crc32"
 	"io"
 	"sync"
@@ -141,7 +140,7 @@ func (r *chunkReader) nextChunk() error {
 	}
 	chunk := r.buffer[:length]
 	_, err := io.ReadFull(r.source, chunk)
-	truncated := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	truncated := errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF)
 	if err != nil && !truncated {
 		return err
 	}

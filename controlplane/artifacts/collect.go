@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 )
 
 const collectInterval = 5 * time.Minute
@@ -15,9 +16,7 @@ const collectInterval = 5 * time.Minute
 // Collect periodically unregisters unreferenced blobs until ctx is cancelled. It runs on the leader.
 func (s *Store) Collect(ctx context.Context) error {
 	for {
-		select {
-		case <-time.After(s.cfg.TimeScale.Apply(collectInterval)):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, s.cfg.TimeScale.Apply(collectInterval)) != nil {
 			return nil
 		}
 		if err := s.CollectOnce(ctx); err != nil && ctx.Err() == nil {

@@ -125,7 +125,4 @@ func isGarbage(r barn.Reader, digest string, maxIndex uint64) bool {
 	return ok && v.Rev <= maxIndex && !isReferenced(r, digest)
 }
 
-func isReferenced(r barn.Reader, digest string) (found bool) {
-	r.Range(refPrefix+digest+"/", func(string, barn.Value) bool { found = true; return false })
-	return found
-}
+func isReferenced(r barn.Reader, digest string) bool { return barn.Any(r, refPrefix+digest+"/") }

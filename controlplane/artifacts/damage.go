@@ -48,7 +48,7 @@ func (d *disk) listDamaged() (digests []string, _ error) {
 // it may be the last copy.
 func (s *Store) quarantineIfDamaged(digest string, f *os.File, readErr error) error {
 	const op = "read blob"
-	if !errors.Is(readErr, errs.Corrupt) && !errors.Is(readErr, syscall.EIO) {
+	if !errs.IsAny(readErr, errs.Corrupt, syscall.EIO) {
 		return readErr
 	}
 	s.log.Error("a blob is damaged; fetching another copy", "digest", digest, "err", readErr)

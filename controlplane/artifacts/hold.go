@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Hold returns a view of Barn, and keeps this node's copy of every blob that is registered in that view
@@ -46,9 +47,7 @@ type hold struct{ state barn.Reader }
 func (hs *holds) put(h *hold, state barn.Reader) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	if hs.all == nil {
-		hs.all = map[*hold]bool{}
-	}
+	mapsx.Init(&hs.all)
 	h.state, hs.all[h] = state, true
 }
 

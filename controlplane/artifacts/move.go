@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 )
 
 // This file migrates blobs between the control nodes and an S3 store. While the Setting directs new blobs to an S3
@@ -33,9 +34,7 @@ func (s *Store) drainLoop(ctx context.Context) error {
 			s.log.Warn("failed to move blobs to the S3 store", "err", err)
 			wait = s.cfg.TimeScale.Apply(pullRetryInterval)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, wait) != nil {
 			return nil
 		}
 	}
@@ -132,7 +131,7 @@ func (s *Store) putFile(ctx context.Context, b *bucket.Bucket, blob Blob) error 
 	}
 	defer f.Close()
 	err = b.Put(ctx, incoming{digest: blob.Digest, size: blob.Size}.object(), f)
-	if errors.Is(err, errs.Corrupt) || errors.Is(err, errs.Invalid) {
+	if errs.IsAny(err, errs.Corrupt, errs.Invalid) {
 		return errs.E(errs.Corrupt, "move blob", "file %s is corrupt: its content does not match the digest in its name", f.Name()).
 			WithHint("if no other control node has a good copy, delete the runs that need it, or %s", hintLost)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -33,10 +34,11 @@ func StoredBytes(r barn.Reader) (map[string]int64, error) {
 	sums := map[string]int64{}
 	var err error
 	if _, tracked := r.Get(usageTrackedKey); tracked {
-		r.Range(usagePrefix, func(key string, _ barn.Value) bool {
-			sums[key[len(usagePrefix):]], err = readUsage(r, key[len(usagePrefix):])
-			return err == nil
-		})
+		for herd := range barn.Names(r, usagePrefix) {
+			if sums[herd], err = readUsage(r, herd); err != nil {
+				break
+			}
+		}
 		return sums, err
 	}
 	all, err := Blobs(r)
@@ -77,8 +79,8 @@ func addUsage(tx *barn.Tx, size int64, herds ...string) error {
 		if err != nil {
 			return err
 		}
-		for _, herd := range slices.Sorted(maps.Keys(sums)) {
-			put(herd, sums[herd])
+		for herd, size := range mapsx.Sorted(sums) {
+			put(herd, size)
 		}
 		tx.Put(usageTrackedKey, []byte("{}"))
 	}
@@ -119,9 +121,7 @@ func Disown(tx *barn.Tx, herd string) error {
 		var b Blob
 		if err = json.Unmarshal(v.Data, &b); err == nil && b.OwnedBy(herd) {
 			b.Herds = slices.DeleteFunc(b.Herds, func(h string) bool { return h == herd })
-			var data []byte
-			data, err = json.Marshal(b)
-			tx.Put(key, data)
+			err = barn.Put(tx, key, b)
 		}
 		return err == nil
 	})
@@ -195,10 +195,7 @@ func (s *Store) Reserve(ctx context.Context, herd, digest string, size, quota in
 func (s *Store) trackTemporary(herd, digest string, size int64) {
 	s.quotaMu.Lock()
 	defer s.quotaMu.Unlock()
-	if s.temporary[digest] == nil {
-		s.temporary[digest] = map[string]temporaryUsage{}
-	}
-	s.temporary[digest][herd] = temporaryUsage{size, time.Now().Add(s.TemporaryTTL())}
+	mapsx.Inner(s.temporary, digest)[herd] = temporaryUsage{size, time.Now().Add(s.TemporaryTTL())}
 }
 
 type temporaryUsage struct {

@@ -10,13 +10,11 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 func (d *disk) requestReview() {
-	select {
-	case d.newDamage <- struct{}{}:
-	default:
-	}
+	wake.Up(d.newDamage)
 }
 
 // reviewLoop examines damaged blobs again, because the damage may have been transient or may have been repaired.

@@ -77,14 +77,7 @@ func setStore(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 	return nil, putSetting(tx, c.To)
 }
 
-func putSetting(tx *barn.Tx, set *Setting) error {
-	data, err := json.Marshal(set)
-	if err != nil {
-		return errs.E(errs.Internal, "change store setting", "%w", err)
-	}
-	tx.Put(SettingKey, data)
-	return nil
-}
+func putSetting(tx *barn.Tx, set *Setting) error { return barn.Put(tx, SettingKey, set) }
 
 // Inherit marks the S3 store in a backup as Inherited.
 func Inherit(backup *barn.Tx) error {

@@ -334,7 +334,7 @@ func Send(r io.Reader, head *apiv1.UploadBlobRequest, send func(*apiv1.UploadBlo
 			}
 			msg = &apiv1.UploadBlobRequest{}
 		}
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		if errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF) {
 			return nil
 		}
 		if err != nil {

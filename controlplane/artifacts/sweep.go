@@ -14,6 +14,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 )
 
 const notFound = codes.NotFound
@@ -137,9 +138,7 @@ func (s *Store) committedView(ctx context.Context) (barn.View, error) {
 		if err != nil || v.Index() >= newest.GetIndex() {
 			return v, err
 		}
-		select {
-		case <-time.After(s.cfg.TimeScale.Apply(100 * time.Millisecond)):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, s.cfg.TimeScale.Apply(100*time.Millisecond)) != nil {
 			return v, errs.E(errs.Timeout, "sweep blobs", "this replica is at log index %d, but the leader is at %d", v.Index(), newest.GetIndex())
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -61,30 +60,20 @@ func registeredIn(r barn.Reader, digest string) bool {
 }
 
 // Blobs returns all registered blobs, sorted by digest.
-func Blobs(r barn.Reader) ([]Blob, error) {
-	var out []Blob
-	var err error
-	r.Range(blobPrefix, func(key string, v barn.Value) bool {
+func Blobs(r barn.Reader) (out []Blob, _ error) {
+	for key, v := range barn.Scan(r, blobPrefix) {
 		var b Blob
-		if err = json.Unmarshal(v.Data, &b); err != nil {
-			err = errs.E(errs.Corrupt, "read blob table", "%w", err).WithField(key)
-			return false
+		if err := json.Unmarshal(v.Data, &b); err != nil {
+			return out, errs.E(errs.Corrupt, "read blob table", "%w", err).WithField(key)
 		}
 		out = append(out, b)
-		return true
-	})
-	return out, err
+	}
+	return out, nil
 }
 
 // Referrers returns the runs that reference a blob.
 func Referrers(r barn.Reader, digest string) []string {
-	var out []string
-	prefix := refPrefix + digest + "/"
-	r.Range(prefix, func(key string, _ barn.Value) bool {
-		out = append(out, strings.TrimPrefix(key, prefix))
-		return true
-	})
-	return out
+	return slices.Collect(barn.Names(r, refPrefix+digest+"/"))
 }
 
 // Ref records that a run references a blob, which protects the blob from collection. It is for command handlers.
@@ -103,12 +92,7 @@ func Renew(tx *barn.Tx, digest string) error {
 }
 
 func put(tx *barn.Tx, b Blob) error {
-	data, err := json.Marshal(b)
-	if err != nil {
-		return errs.E(errs.Internal, "register blob", "%w", err)
-	}
-	tx.Put(blobPrefix+b.Digest, data)
-	return nil
+	return barn.Put(tx, blobPrefix+b.Digest, b)
 }
 
 // IsReferencedBy reports whether a run references a blob.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/runink/runink/internal/wake"
 )
 
 // ackTransport wraps Raft's transport. For each peer, it records the term of the latest acknowledged append request,
@@ -90,8 +92,7 @@ func (t *ackTransport) record(id raft.ServerID, a ack, isHeartbeat bool) {
 		a.report = old.report
 	}
 	t.peers[id] = a
-	close(t.changed)
-	t.changed = make(chan struct{})
+	wake.All(&t.changed)
 }
 
 // hasQuorum reports whether a majority of the voters, counting self, have acknowledged requests of the given term

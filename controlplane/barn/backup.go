@@ -13,10 +13,7 @@ import (
 
 // Backup writes a backup of the state in this view to w. It does not block reads or writes.
 func (v View) Backup(ctx context.Context, w io.Writer) error {
-	if err := writeSnapshot(&ctxWriter{ctx, w}, v.s); err != nil {
-		return errs.E(errs.Unavailable, "write backup", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Unavailable, "write backup", writeSnapshot(&ctxWriter{ctx, w}, v.s))
 }
 
 // Restore replaces the state of the whole cluster with a backup, and keeps the current Raft membership. All writes

@@ -2,6 +2,7 @@ package barn
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -424,28 +425,32 @@ func unknownOutcomeError(op string, err error) error {
 
 // Stats holds a replica's statistics for status pages and metrics.
 type Stats struct {
-	Applied, Committed, LastLog uint64 // log indexes
-	Term                        uint64
-	Keys                        int
-	TablesIndex                 uint64 // log index of the state on disk
-	FreeBytes                   uint64 // free space on the file system at the last check
-	DiskHung                    bool
-	State                       string // Raft state: Leader, Follower, Candidate or Shutdown
-	LeaderChecks                uint64 // number of heartbeat rounds that leadership checks have triggered
+	Applied, LastLog uint64 // log indexes
+	Term             uint64
+	Keys             int
+	LeaderChecks     uint64 // number of heartbeat rounds that leadership checks have triggered
 }
 
 // Stats returns the replica's current statistics.
 func (b *Barn) Stats() Stats {
 	s := b.fsm.published.Load()
-	b.tables.writeMu.Lock()
-	onDisk := b.tables.applied
-	b.tables.writeMu.Unlock()
 	return Stats{
-		Applied: s.index + s.offset, Committed: b.raft.CommitIndex() + s.offset, LastLog: b.raft.LastIndex() + s.offset, Term: b.raft.CurrentTerm(),
-		Keys: s.kv.Len(), TablesIndex: onDisk + s.offset, FreeBytes: b.freeBytes.Load(), DiskHung: b.acks.hung.Load(),
-		State: b.raft.State().String(), LeaderChecks: b.leader.rounds.Load(),
+		Applied: s.index + s.offset, LastLog: b.raft.LastIndex() + s.offset, Term: b.raft.CurrentTerm(),
+		Keys: s.kv.Len(), LeaderChecks: b.leader.rounds.Load(),
 	}
 }
 
 // String identifies the replica in logs.
 func (b *Barn) String() string { return fmt.Sprintf("barn %s", b.id) }
+
+// ProposeJSON proposes c with payload in JSON, and decodes the result into out unless out is nil.
+func (b *Barn) ProposeJSON(ctx context.Context, c Command, payload, out any) (err error) {
+	if c.Payload, err = json.Marshal(payload); err != nil {
+		return errs.E(errs.Internal, "encode "+c.Kind, "%w", err)
+	}
+	res, err := b.Propose(ctx, c)
+	if err != nil || out == nil {
+		return err
+	}
+	return errs.Wrap("decode result of "+c.Kind, json.Unmarshal(res.Data, out))
+}

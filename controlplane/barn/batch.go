@@ -7,11 +7,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // opCheckBatch identifies the rejection of a stale batch. A sentinel would not survive in the stored response.
@@ -76,8 +76,8 @@ func (r *Registry) applyBatch(tx *Tx, m Meta, payload []byte) ([]byte, error) {
 
 func joinDetails(detail map[string]string) string {
 	var parts []string
-	for _, key := range slices.Sorted(maps.Keys(detail)) {
-		parts = append(parts, key+": "+detail[key])
+	for key, value := range mapsx.Sorted(detail) {
+		parts = append(parts, key+": "+value)
 	}
 	return strings.Join(parts, "; ")
 }

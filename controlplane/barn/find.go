@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // scansBeforeIndex is about the number of scans that take as long as building an index.
@@ -67,9 +68,7 @@ func (f Finder[T]) candidates(tx *Tx, terms []string) (keys []string, err error)
 }
 
 func (f Finder[T]) indexOf(tx *Tx) *termIndex {
-	if tx.indexes == nil {
-		tx.indexes = map[string]*termIndex{}
-	}
+	mapsx.Init(&tx.indexes)
 	if tx.indexes[f.Prefix] == nil {
 		tx.indexes[f.Prefix] = &termIndex{termsOf: func(key string, v Value) ([]string, error) {
 			record, err := Decode[T](key, v)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/wake"
 )
 
 // fsm applies committed entries to the map. Raft calls it from a single goroutine, which is the only writer of kv,
@@ -195,10 +196,7 @@ func (f *fsm) publish(touched []string, entries int) {
 	case behind:
 		f.flush()
 	case due:
-		select {
-		case f.wake <- struct{}{}:
-		default:
-		}
+		wake.Up(f.wake)
 	}
 }
 
@@ -262,5 +260,5 @@ func (f *fsm) runHandler(h Handler, tx *Tx, c *Command) (data []byte, err error)
 			data, err = nil, errs.E(errs.Internal, c.Kind, "handler panicked: %v", p).WithHint("this is a bug; please report it")
 		}
 	}()
-	return h(tx, Meta{Index: tx.index, Principal: c.Principal, RequestID: c.RequestID, Time: c.Time}, c.Payload)
+	return h(tx, Meta{Index: tx.index, Principal: c.Principal, Time: c.Time}, c.Payload)
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -72,7 +73,7 @@ func (h hcLogger) ImpliedArgs() []any { return h.args }
 func (h hcLogger) Name() string       { return h.name }
 
 func (h hcLogger) With(args ...any) hclog.Logger {
-	h.args = append(h.args[:len(h.args):len(h.args)], args...)
+	h.args = append(slices.Clip(h.args), args...)
 	h.l = h.l.With(args...)
 	return h
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/wake"
 )
 
 // Leadership is a period during which this replica is the leader and has applied every write that earlier leaders
@@ -21,9 +22,8 @@ import (
 // an action must never be performed by two leaders, guard it with VerifyLeader, or use a command that is rejected
 // when it comes from the old leader.
 type Leadership struct {
-	Term  uint64    // Raft term; increases with each election
-	Since time.Time // when the barrier after the election completed; has a monotonic reading
-	ctx   context.Context
+	Term uint64 // Raft term; increases with each election
+	ctx  context.Context
 }
 
 // Context returns a context that is cancelled when the leadership ends.
@@ -66,8 +66,7 @@ func (l *leader) set(active *Leadership, cancel context.CancelFunc) {
 		l.cancel()
 	}
 	l.active, l.cancel = active, cancel
-	close(l.changed)
-	l.changed = make(chan struct{})
+	wake.All(&l.changed)
 }
 
 // current returns the active Leadership, or nil, and a channel that is closed when the active Leadership changes. It
@@ -159,7 +158,7 @@ func (l *leader) establish(tctx context.Context) {
 			return
 		}
 		ctx, cancel := context.WithCancel(tctx)
-		l.set(&Leadership{Term: term, Since: time.Now(), ctx: ctx}, cancel)
+		l.set(&Leadership{Term: term, ctx: ctx}, cancel)
 		return
 	}
 }

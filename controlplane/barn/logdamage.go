@@ -63,7 +63,7 @@ func (s *logStore) readEntry(index uint64, l *raft.Log) error {
 
 // readErrorKind tells damage from an error of the disk, which may pass, and may strike all replicas at once.
 func readErrorKind(err error) errs.Kind {
-	if errors.As(err, new(unix.Errno)) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.EINVAL) {
+	if errors.As(err, new(unix.Errno)) && !errs.IsAny(err, fs.ErrNotExist, unix.EINVAL) {
 		return errs.Unavailable
 	}
 	return errs.Corrupt
@@ -170,7 +170,7 @@ type guardedLog struct {
 // after the snapshot, because a follower adopts even an outdated snapshot's members.
 func (g guardedLog) GetLog(index uint64, l *raft.Log) error {
 	err := g.LogStore.GetLog(index, l)
-	if err == nil && index > 1 || !g.b.started.Load() || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, wal.ErrClosed) {
+	if err == nil && index > 1 || !g.b.started.Load() || errs.IsAny(err, raft.ErrLogNotFound, wal.ErrClosed) {
 		return err
 	}
 	applied := index <= g.b.raft.AppliedIndex()

@@ -60,9 +60,9 @@ func (b *Barn) isSoleVoter() bool {
 // a second request would make it step down and hold another election.
 func (b *Barn) triggerElection() {
 	addr := b.acks.LocalAddr()
-	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
+	req := &raft.TimeoutNowRequest{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(b.id), Addr: b.acks.EncodePeer(raft.ServerID(b.id), addr),
-	}}
+	}
 	if err := b.acks.TimeoutNow(raft.ServerID(b.id), addr, req, &raft.TimeoutNowResponse{}); err != nil {
 		b.log.Info("cannot start an election immediately; waiting for the election timeout", "err", err)
 	}

@@ -2,6 +2,7 @@ package barn
 
 import (
 	"encoding/json"
+	"iter"
 
 	"github.com/runink/runink/internal/errs"
 )
@@ -103,6 +104,26 @@ func (t Table[T]) Put(tx *Tx, key string, record T) error { return Put(tx, strin
 func (t Table[T]) Delete(tx *Tx, key string) { tx.Delete(string(t) + key) }
 
 // DeleteAll removes the keys that begin with prefix.
-func (t Table[T]) DeleteAll(tx *Tx, prefix string) {
-	tx.Range(string(t)+prefix, func(key string, _ Value) bool { tx.Delete(key); return true })
+func (t Table[T]) DeleteAll(tx *Tx, prefix string) { tx.DeleteAll(string(t) + prefix) }
+
+// Scan yields the keys that begin with prefix, and their values, in key order. In a Tx, the loop may write, as in
+// Tx.Range.
+func Scan(r Reader, prefix string) iter.Seq2[string, Value] {
+	return func(yield func(string, Value) bool) { r.Range(prefix, yield) }
+}
+
+// Names is like Scan, but yields only what follows prefix in each key.
+func Names(r Reader, prefix string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		r.Range(prefix, func(key string, _ Value) bool { return yield(key[len(prefix):]) })
+	}
+}
+
+// Any reports whether a key begins with prefix.
+func Any(r Reader, prefix string) bool { return CountUpTo(r, prefix, 1) > 0 }
+
+// CountUpTo counts the keys that begin with prefix, and stops at limit, which must be positive.
+func CountUpTo(r Reader, prefix string, limit int) (n int) {
+	r.Range(prefix, func(string, Value) bool { n++; return n < limit })
+	return n
 }

@@ -89,10 +89,7 @@ func (b *Barn) appendRecovery(r *Recovery) error {
 	if err := b.store.wal.SetUint64([]byte(currentTermKey), term); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
 	}
-	if err := b.store.wal.StoreLogs(b.store.withChecksums(entries)); err != nil {
-		return errs.E(errs.Unavailable, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Unavailable, op, b.store.wal.StoreLogs(b.store.withChecksums(entries)))
 }
 
 // replaceLogWithTables lets a replica recover whose log was damaged. The snapshot has no members, so the replica cannot

@@ -3,13 +3,14 @@ package barn
 import (
 	"fmt"
 	"time"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Meta holds the information about a command that a handler may use in addition to the payload.
 type Meta struct {
 	Index     uint64    // log index; unique, increasing and the same on every replica
 	Principal string    // the authenticated caller
-	RequestID string    // may be empty
 	Time      time.Time // from the proposer's clock, in UTC; not monotonic across proposers
 }
 
@@ -82,9 +83,7 @@ func (r *Registry) Handle(kind string, version uint16, h Handler, opts ...Handle
 	if _, dup := r.lookup(kind, version); dup || kind == "" || len(kind) > maxKindBytes || h == nil {
 		panic(fmt.Sprintf("barn: invalid or duplicate handler for command %q version %d", kind, version))
 	}
-	if r.handlers == nil {
-		r.handlers = map[handlerKey]registration{}
-	}
+	mapsx.Init(&r.handlers)
 	reg := registration{run: h}
 	for _, o := range opts {
 		o(&reg)

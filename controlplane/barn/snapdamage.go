@@ -18,6 +18,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/wake"
 )
 
 // metaChecksumFile protects a snapshot's position and members. Raft has a checksum only for the content. Snapshots of
@@ -97,10 +98,7 @@ func (s snapshotStore) removeUnlisted() error {
 }
 
 func (s snapshotStore) requestScrub() {
-	select {
-	case s.scrub <- struct{}{}:
-	default:
-	}
+	wake.Up(s.scrub)
 }
 
 // checkRebuildable reads the newest snapshot and the whole log after it, which must reach the given index.

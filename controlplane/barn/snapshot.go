@@ -202,7 +202,7 @@ func readBytes(r io.Reader, n uint64, limit int) ([]byte, error) {
 }
 
 func truncatedError(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF) {
 		return errors.New("snapshot is truncated")
 	}
 	return err

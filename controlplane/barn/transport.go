@@ -22,9 +22,6 @@ import (
 type Transport struct {
 	// Listen is the address on which to accept connections from replicas, such as "[::]:7461".
 	Listen string
-	// Advertise is the address that this replica announces to its peers. If empty, the listener's address is used.
-	// It is only a fallback: DHCP can change addresses, so peers normally resolve IDs with Address.
-	Advertise string
 	// Address returns the current address of a replica's Raft port. If it is nil or returns an error, the address
 	// with which the member was added is used. It is called concurrently, once for each new connection, and must not
 	// perform linearizable reads on Barn.
@@ -87,10 +84,7 @@ func (t *Transport) open(ctx context.Context, id string, scale retry.Scale, log 
 		return nil, errs.E(errs.Unavailable, op, "raft port: %w", err).WithField("transport.listen")
 	}
 	timeout := scale.Apply(raftConnTimeout)
-	layer := &tlsLayer{Listener: accept.TLS(ln, t.Server, timeout, log), network: network, client: t.Client, verifyReplica: t.VerifyReplica, reverify: t.Reverify, advertise: ln.Addr()}
-	if t.Advertise != "" {
-		layer.advertise = advertisedAddr(t.Advertise)
-	}
+	layer := &tlsLayer{Listener: accept.TLS(ln, t.Server, timeout, log), network: network, client: t.Client, verifyReplica: t.VerifyReplica, reverify: t.Reverify}
 	conf := &raft.NetworkTransportConfig{
 		Stream: layer, MaxPool: raftPool, Timeout: timeout,
 		Logger: newHCLogger(log), MsgpackUseNewTimeFormat: true,
@@ -124,10 +118,9 @@ const idSeparator = " of "
 // TLS handshake before it passes a connection to Raft.
 type tlsLayer struct {
 	net.Listener
-	network   Network
-	client    *tls.Config
-	reverify  func(tls.ConnectionState) error // may be nil
-	advertise net.Addr
+	network  Network
+	client   *tls.Config
+	reverify func(tls.ConnectionState) error // may be nil
 
 	verifyReplica func(string, tls.ConnectionState) error // may be nil
 }
@@ -169,8 +162,6 @@ func (c *reverifyingConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (l *tlsLayer) Addr() net.Addr { return l.advertise }
-
 func (l *tlsLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	addr, id, hasID := strings.Cut(string(target), idSeparator)
 	c := l.client
@@ -199,9 +190,3 @@ func (l *tlsLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.C
 	}
 	return l.withReverify(conn), nil
 }
-
-// advertisedAddr is a net.Addr that holds an address exactly as the operator or PID 1 configured it.
-type advertisedAddr string
-
-func (advertisedAddr) Network() string  { return "tcp" }
-func (a advertisedAddr) String() string { return string(a) }

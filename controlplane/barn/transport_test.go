@@ -186,7 +186,7 @@ func TestOpenConnectionIsReverified(t *testing.T) {
 		t.Fatal(err)
 	}
 	trusted := true
-	layer := &tlsLayer{Listener: tls.NewListener(ln, tr.Server), client: tr.Client, advertise: ln.Addr(), reverify: func(s tls.ConnectionState) error {
+	layer := &tlsLayer{Listener: tls.NewListener(ln, tr.Server), client: tr.Client, reverify: func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 || !trusted {
 			return errors.New("revoked")
 		}

@@ -169,3 +169,18 @@ func (tx *Tx) appendEvents(evs []Event) []Event {
 	}
 	return evs
 }
+
+// DeleteAll removes the keys that begin with prefix.
+func (tx *Tx) DeleteAll(prefix string) {
+	for key := range Scan(tx, prefix) {
+		tx.Delete(key)
+	}
+}
+
+// ReplaceAll replaces the keys that begin with prefix with those of another state.
+func (tx *Tx) ReplaceAll(from Reader, prefix string) {
+	tx.DeleteAll(prefix)
+	for key, v := range Scan(from, prefix) {
+		tx.Put(key, v.Data)
+	}
+}

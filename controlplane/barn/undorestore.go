@@ -46,8 +46,5 @@ func (b *Barn) undoRestore() error {
 			return errs.E(errs.Unavailable, op, "%w", err)
 		}
 	}
-	if err := os.Remove(marker); err != nil {
-		return errs.E(errs.Unavailable, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Unavailable, op, os.Remove(marker))
 }

@@ -10,6 +10,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // column identifies one column of a node in the dataset graph.
@@ -202,9 +203,7 @@ func (w *walk) followColumns(g *columnGraph, roots []column, up bool) {
 
 func appendUnique(list []string, items ...string) []string {
 	for _, s := range items {
-		if !slices.Contains(list, s) {
-			list = append(list, s)
-		}
+		list = slicesx.AppendNew(list, s)
 	}
 	return list
 }

@@ -95,12 +95,11 @@ func (f *Feed) fill(ctx context.Context, v barn.View) (grew bool, err error) {
 	if f.watcher, err = f.Barn.Watch(ctx, f.Prefix, v.Cursor()); err != nil {
 		return false, err
 	}
-	v.Range(f.Prefix, func(key string, value barn.Value) bool {
+	for key, value := range barn.Scan(v, f.Prefix) {
 		if value.Rev > f.afterIndex {
 			f.pending = append(f.pending, Change{key, value.Rev})
 		}
-		return true
-	})
+	}
 	slices.SortStableFunc(f.pending, func(a, b Change) int { return cmp.Compare(a.Index, b.Index) })
 	return true, nil
 }

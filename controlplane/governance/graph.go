@@ -167,15 +167,10 @@ func (w *walk) fromDataset() error {
 	if err != nil {
 		return err
 	}
-	if useCount == 0 && !w.hasUsers(w.q.Dataset) {
+	if useCount == 0 && !barn.Any(w.r, UserPrefix+escapeDataset(w.q.Dataset)+"/") {
 		return notFound
 	}
 	return w.followRootByName(useCount > 0)
-}
-
-func (w *walk) hasUsers(dataset string) (found bool) {
-	w.r.Range(UserPrefix+escapeDataset(dataset)+"/", func(string, barn.Value) bool { found = true; return false })
-	return found
 }
 
 // followRootByName follows the root dataset by name. usedByPipeline reports whether any pipeline has used that name.

@@ -23,7 +23,7 @@ func ForgetHerd(tx *barn.Tx, herd string) (err error) {
 		return err == nil
 	})
 	for _, table := range []string{datasetPrefix, UserPrefix} {
-		tx.Range(table+datasets, func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+		tx.DeleteAll(table + datasets)
 	}
 	type ownerFields struct {
 		Herd    string `json:"herd"`    // set in a JobRun

@@ -147,24 +147,22 @@ func Forget(tx *barn.Tx, run string) error {
 
 // Oldest returns the IDs of up to limit runs whose records are older than cutoff, oldest first. Run IDs increase
 // with time, so the scan stops at the first newer record.
-func Oldest(r barn.Reader, cutoff time.Time, limit int) ([]string, error) {
-	var out []string
-	var err error
-	r.Range(RecordPrefix, func(key string, v barn.Value) bool {
+func Oldest(r barn.Reader, cutoff time.Time, limit int) (out []string, _ error) {
+	for key, v := range barn.Scan(r, RecordPrefix) {
 		var rec struct {
 			Time time.Time `json:"time"`
 		}
-		if err = json.Unmarshal(v.Data, &rec); err != nil {
-			err = errs.E(errs.Corrupt, "read lineage", "%w", err).WithField(key)
-			return false
+		if err := json.Unmarshal(v.Data, &rec); err != nil {
+			return out, errs.E(errs.Corrupt, "read lineage", "%w", err).WithField(key)
 		}
 		if !rec.Time.Before(cutoff) {
-			return false
+			break
 		}
-		out = append(out, strings.TrimPrefix(key, RecordPrefix))
-		return len(out) < limit
-	})
-	return out, err
+		if out = append(out, key[len(RecordPrefix):]); len(out) >= limit {
+			break
+		}
+	}
+	return out, nil
 }
 
 // refreshDataset updates a dataset's entry from the most recent remaining run that used the dataset. It deletes the

@@ -16,9 +16,8 @@ import (
 // Limits on pending machines. Any host on a boot network can cause a pending record to be created, so without limits
 // such a host could fill up the store.
 const (
-	MaxPending           = 128
-	PendingTTL           = time.Hour       // measured from when the machine was last seen
-	PendingWriteInterval = 5 * time.Minute // minimum interval between updates of a pending machine's record
+	MaxPending = 128
+	PendingTTL = time.Hour // measured from when the machine was last seen
 )
 
 // Machine maps a machine that boots from the network to a node. A machine without a node is pending: it has

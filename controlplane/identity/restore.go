@@ -3,10 +3,10 @@ package identity
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // permissionPrefixes lists the tables that hold identities and permissions. A restore into a running cluster leaves
@@ -47,18 +47,16 @@ func KeepPermissions(backup *barn.Tx, currentState barn.Reader, m barn.Meta, rem
 		}
 	}
 	for _, prefix := range permissionPrefixes {
-		backup.Range(prefix, func(k string, _ barn.Value) bool { backup.Delete(k); return true })
-		currentState.Range(prefix, func(k string, v barn.Value) bool { backup.Put(k, v.Data); return true })
+		backup.ReplaceAll(currentState, prefix)
 	}
 	// Drop the keys, allow-lists and role bindings of herds that were created after the backup. Otherwise a new herd
 	// with the same name would inherit them.
 	for _, prefix := range []string{egressPrefix, maskPrefix} {
-		backup.Range(prefix, func(k string, _ barn.Value) bool {
-			if _, ok := backup.Get(herdPrefix + strings.TrimPrefix(k, prefix)); !ok {
-				backup.Delete(k)
+		for herd := range barn.Names(backup, prefix) {
+			if _, ok := backup.Get(herdPrefix + herd); !ok {
+				backup.Delete(prefix + herd)
 			}
-			return true
-		})
+		}
 	}
 	if err := errors.Join(dropOrphanedBindings(backup), dropOrphanedAccounts(backup)); err != nil {
 		return err
@@ -145,7 +143,7 @@ func BootstrapFrom(backup *barn.Tx, currentState barn.Reader, m barn.Meta, exclu
 		}
 	}
 	for _, prefix := range []string{tokenPrefix, sessionPrefix} {
-		backup.Range(prefix, func(k string, _ barn.Value) bool { backup.Delete(k); return true })
+		backup.DeleteAll(prefix)
 	}
 	if err := barn.Put(backup, nodePrefix+bootstrapNode.Name, bootstrapNode); err != nil {
 		return err
@@ -174,9 +172,7 @@ func BootstrapFrom(backup *barn.Tx, currentState barn.Reader, m barn.Meta, exclu
 			}
 		}
 		for _, key := range currentCluster.Revoked { // includes CAs that the bootstrapping node revoked before this restore
-			if !slices.Contains(backupCluster.Revoked, key) {
-				backupCluster.Revoked = append(backupCluster.Revoked, key)
-			}
+			backupCluster.Revoked = slicesx.AppendNew(backupCluster.Revoked, key)
 		}
 		backupCluster.Generation = max(backupCluster.Generation, currentCluster.Generation)
 		backupCluster.Generation = backupCluster.NextGeneration(m.Time)

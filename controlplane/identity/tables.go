@@ -246,15 +246,15 @@ func Revoked(r barn.Reader, fingerprint string) (Revocation, bool, error) {
 
 // listWithRevisions is like barn.List, but also passes each record and the revision of its key to setRevision.
 func listWithRevisions[T any](r barn.Reader, prefix string, setRevision func(*T, uint64)) (out []T, err error) {
-	r.Range(prefix, func(key string, v barn.Value) bool {
-		var t T
-		if t, err = barn.Decode[T](key, v); err == nil {
-			setRevision(&t, v.Rev)
-			out = append(out, t)
+	for key, v := range barn.Scan(r, prefix) {
+		t, err := barn.Decode[T](key, v)
+		if err != nil {
+			return out, err
 		}
-		return err == nil
-	})
-	return out, err
+		setRevision(&t, v.Rev)
+		out = append(out, t)
+	}
+	return out, nil
 }
 
 // listMatching decodes only those records under prefix whose raw JSON passes the filter mayMatch. Handlers scan

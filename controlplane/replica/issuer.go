@@ -222,10 +222,7 @@ func (s *SealedAuthorities) Save(dir pki.NodeDir) error {
 	if err != nil {
 		return errs.E(errs.Internal, "write CA file", "%w", err)
 	}
-	if err := fsx.WriteFileAtomic(dir.Path(authorityFile), data, 0o600); err != nil {
-		return errs.E(errs.Internal, "write CA file", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "write CA file", fsx.WriteFileAtomic(dir.Path(authorityFile), data, 0o600))
 }
 
 // Certificate returns the node's own certificate. It is called for every TLS handshake.

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -40,10 +41,7 @@ func (p *Peers) Learn(ctx context.Context, l *v1.ControlLocation) error {
 	}
 	p.locations.mu.Lock()
 	defer p.locations.mu.Unlock()
-	if p.locations.byNode == nil {
-		p.locations.byNode = map[string]announcement{}
-	}
-	p.locations.byNode[n.Name] = announcement{l, RaftAddresses(n)}
+	mapsx.Set(&p.locations.byNode, n.Name, announcement{l, RaftAddresses(n)})
 	return nil
 }
 

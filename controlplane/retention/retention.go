@@ -139,11 +139,9 @@ func set(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 		return nil, err
 	}
 	tx.Audit(map[string]string{"settings": string(payload)})
-	data, err := json.Marshal(s)
-	if err != nil {
-		return nil, errs.E(errs.Internal, op, "%w", err)
+	if err := barn.Put(tx, key, s); err != nil {
+		return nil, err
 	}
-	tx.Put(key, data)
 	effective, err := Read(tx)
 	if err != nil {
 		return nil, err

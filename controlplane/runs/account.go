@@ -31,7 +31,7 @@ func (m *Manager) Snapshot(ctx context.Context, v barn.View, id string) (Snapsho
 	if err != nil {
 		return Snapshot{}, err
 	}
-	a := Snapshot{Outcome: Outcome{Spec: spec, Plan: p, Counts: sumCounts(all), Ended: st.Ended}, State: st}
+	a := Snapshot{Spec: spec, Plan: p, Counts: sumCounts(all), Ended: st.Ended, State: st}
 	if err := a.addTableSnapshots(v); err != nil {
 		return Snapshot{}, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/nodeclock"
 )
@@ -44,10 +45,7 @@ func (m *Manager) RecordClock(node string, nodeTime time.Time, confirmed bool) {
 	}
 	t.clocks.mu.Lock()
 	defer t.clocks.mu.Unlock()
-	if t.clocks.reports == nil {
-		t.clocks.reports = map[string]clockReport{}
-	}
-	t.clocks.reports[node] = clockReport{ahead: time.Until(nodeTime), confirmed: confirmed, at: m.cfg.Clock.Now()}
+	mapsx.Set(&t.clocks.reports, node, clockReport{ahead: time.Until(nodeTime), confirmed: confirmed, at: m.cfg.Clock.Now()})
 }
 
 // clockAhead returns how far a node's clock is ahead of this replica's; the value is negative if it is behind. It

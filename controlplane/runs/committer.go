@@ -20,7 +20,9 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/retry"
 )
 
 // committer commits runs whose regions are all done. Once a run is in the committing phase, this leader or its
@@ -36,13 +38,11 @@ const commitRetry = 500 * time.Millisecond
 
 // scan starts a commit for every run that is in the committing phase in v.
 func (c *committer) scan(ctx context.Context, v barn.View) {
-	v.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
-		id := strings.TrimPrefix(key, model.LivePrefix)
+	for id := range barn.Names(v, model.LivePrefix) {
 		if val, ok := v.Get(model.StatePrefix + id); ok {
 			c.handleState(ctx, id, val.Data)
 		}
-		return true
-	})
+	}
 }
 
 // handleState receives a run's new state in encoded form. It starts a commit if the run is in the committing phase.
@@ -76,9 +76,7 @@ func (c *committer) handleState(ctx context.Context, run string, data []byte) {
 				return
 			}
 			c.t.m.log.Warn("cannot commit run; retrying", "run", run, "err", err)
-			select {
-			case <-time.After(c.t.m.cfg.TimeScale.Apply(commitRetry)):
-			case <-ctx.Done():
+			if retry.Sleep(ctx, c.t.m.cfg.TimeScale.Apply(commitRetry)) != nil {
 				return
 			}
 		}
@@ -218,11 +216,11 @@ func (m *Manager) lineage(ctx context.Context, r barn.Reader, spec *model.Spec, 
 	if err != nil {
 		return nil, err
 	}
-	o := Outcome{Spec: *spec, Plan: p, Counts: sumCounts(all), Parts: cmd.Parts, Quality: cmd.Quality, Ended: time.Now()}
+	o := Outcome{Spec: *spec, Plan: p, Counts: sumCounts(all), Parts: cmd.Parts, Ended: time.Now()}
 	if s, err := m.tables.StreamOf(r, spec); err != nil {
 		return nil, err
 	} else if s != nil {
-		o.Counts, o.Quality = s.Progress.Totals(), s.Quality
+		o.Counts = s.Progress.Totals()
 	}
 	o.Writers = map[string][]string{}
 	for _, read := range spec.TableReads {
@@ -254,9 +252,7 @@ func sumCounts(all []model.NamedSlice) map[string]model.Count {
 			}
 			t.Out -= c.Rejected[kindRefused] // the sink counted these rows as written
 			for k, n := range c.Rejected {
-				if t.Rejected == nil {
-					t.Rejected = map[string]int64{}
-				}
+				mapsx.Init(&t.Rejected)
 				t.Rejected[k] += n
 			}
 			out[b] = t

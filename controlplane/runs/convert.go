@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/mapsx"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/slicechan"
@@ -27,25 +27,11 @@ func compareReports(a, b *lifecycle.SliceReport) int {
 	return cmp.Or(cmp.Compare(a.Run, b.Run), cmp.Compare(a.Slice, b.Slice), cmp.Compare(a.Epoch, b.Epoch))
 }
 
-func fromTime(t *timestamppb.Timestamp) time.Time {
-	if t == nil {
-		return time.Time{}
-	}
-	return t.AsTime()
-}
-
-func toTime(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
-}
-
 // fromStatus converts an agent's slice status to a SliceReport.
 func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
 	r := lifecycle.SliceReport{
 		Run: s.Run, Slice: s.Slice, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
-		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent,
+		Started: apiclient.Time(s.Started), Ended: apiclient.Time(s.Ended), Silent: s.Silent,
 	}
 	if e := s.Exit; e != nil {
 		r.Exit = &model.Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
@@ -61,9 +47,7 @@ func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
 		}
 	}
 	for b, c := range s.Counts {
-		if r.Counts == nil {
-			r.Counts = map[string]model.Count{}
-		}
+		mapsx.Init(&r.Counts)
 		n := model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures, Snapshot: c.Snapshot}
 		n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
 		r.Counts[b] = n
@@ -77,7 +61,7 @@ func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
 func toStatus(run string, s *model.NamedSlice) *apiv1.SliceStatus {
 	out := &apiv1.SliceStatus{
 		Run: run, Slice: s.Name, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
-		Started: toTime(s.Started), Ended: toTime(s.Ended), Counts: toCounts(s.Counts), Parts: toParts(s.Parts),
+		Started: apiclient.Timestamp(s.Started), Ended: apiclient.Timestamp(s.Ended), Counts: toCounts(s.Counts), Parts: toParts(s.Parts),
 		Silent: s.EmptyLog,
 	}
 	if e := s.Exit; e != nil {
@@ -113,7 +97,7 @@ func toRun(d *model.Cache, r barn.Reader, spec *model.Spec, st *model.State, rev
 	out := &apiv1.Run{
 		Id: spec.ID, Name: spec.Name, Herd: spec.Herd, Owner: spec.Owner, State: st.Phase, Reason: cmp.Or(st.Reason, st.WaitReason()), Hint: st.Hint,
 		BundleDigest: spec.BundleDigest, Params: spec.Params,
-		Submitted: toTime(spec.Submitted), Started: toTime(st.Started), Ended: toTime(st.Ended), Revision: rev,
+		Submitted: apiclient.Timestamp(spec.Submitted), Started: apiclient.Timestamp(st.Started), Ended: apiclient.Timestamp(st.Ended), Revision: rev,
 		Quality: QualityOf(st.Quality), Terms: termsOf(spec), Inputs: inputsOf(spec),
 	}
 	for _, o := range st.Outputs {
@@ -207,7 +191,7 @@ func nodeTimesOf(s *apiv1.SliceStatus) *model.NodeTimes {
 	t := s.GetTimes()
 	out := &model.NodeTimes{
 		Fetching: model.Nanos(t.GetFetching()), Fetched: model.Nanos(t.GetFetched()), FirstRow: model.Nanos(t.GetFirstRow()), Stored: model.Nanos(t.GetStored()),
-		Started: cmp.Or(model.NanosOf(fromTime(s.Started)), model.Nanos(t.GetLaunched())), Exited: model.NanosOf(fromTime(s.Ended)), Blocks: map[string]model.BlockTimes{},
+		Started: cmp.Or(model.NanosOf(apiclient.Time(s.Started)), model.Nanos(t.GetLaunched())), Exited: model.NanosOf(apiclient.Time(s.Ended)), Blocks: map[string]model.BlockTimes{},
 	}
 	for name, b := range t.GetBlocks() {
 		c := s.Counts[name]

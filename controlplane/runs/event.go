@@ -2,14 +2,13 @@ package runs
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Event converts a change to one of this package's keys into a user-facing event. It returns nil if the key belongs
@@ -70,8 +69,8 @@ func nodeEvent(name string, ns *model.NodeState) *apiv1.Event {
 	}
 	if out.Message == "" && len(ns.Labels) > 0 {
 		var l []string
-		for _, k := range slices.Sorted(maps.Keys(ns.Labels)) {
-			l = append(l, k+"="+ns.Labels[k])
+		for k, value := range mapsx.Sorted(ns.Labels) {
+			l = append(l, k+"="+value)
 		}
 		out.Message = "labels " + strings.Join(l, ",")
 	}

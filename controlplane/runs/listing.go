@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/sorted"
 )
 
@@ -37,10 +38,7 @@ func (m *Manager) IsShown(r barn.Reader, id string, showsJob JobFilter) (bool, e
 // for an operator.
 func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequest, herd string, showsJob JobFilter) (*apiv1.ListRunsResponse, error) {
 	const op = "list runs"
-	limit := int(req.Limit)
-	if limit == 0 {
-		limit = 100
-	}
+	limit := cmp.Or(int(req.Limit), 100)
 	key := listKey{herd: herd, phase: req.State}
 	switch {
 	case herd != "" && req.Herd != "" && req.Herd != herd:
@@ -181,9 +179,7 @@ func (l *runIndex) run(ctx context.Context, b *barn.Barn) error {
 		if err != nil {
 			return ignoreIfDone(ctx, err)
 		}
-		select {
-		case <-time.After(indexRefreshInterval):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, indexRefreshInterval) != nil {
 			return nil
 		}
 	}
@@ -220,9 +216,7 @@ func (l *runIndex) advance(ctx context.Context, b *barn.Barn, v barn.View) (barn
 		}
 		l.pending = evs
 		if len(evs) == 0 && l.watcher.Cursor().Before(v.Cursor()) { // Barn publishes a view slightly before its events
-			select {
-			case <-time.After(time.Millisecond):
-			case <-ctx.Done():
+			if retry.Sleep(ctx, time.Millisecond) != nil {
 				return v, errs.E(errs.Timeout, "list runs", "%w", ctx.Err())
 			}
 		}
@@ -244,7 +238,7 @@ func (l *runIndex) rebuild(ctx context.Context, b *barn.Barn) (barn.View, error)
 	}
 	l.watcher, l.applied, l.pending = w, v.Index(), nil
 	l.runs, l.sets = map[string]indexEntry{}, map[listKey]sorted.Set[string]{}
-	v.Range(model.NewestPrefix, func(key string, herd barn.Value) bool {
+	for key, herd := range barn.Scan(v, model.NewestPrefix) {
 		id := runOfNewest(key)
 		state, _ := v.Get(model.StatePrefix + id)
 		spec, _ := v.Get(model.SpecPrefix + id)
@@ -252,8 +246,7 @@ func (l *runIndex) rebuild(ctx context.Context, b *barn.Barn) (barn.View, error)
 		run.readSpec(spec.Data)
 		run.readState(state.Data)
 		l.put(id, run)
-		return true
-	})
+	}
 	return v, nil
 }
 

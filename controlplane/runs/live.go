@@ -1,8 +1,6 @@
 package runs
 
 import (
-	"strings"
-
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 )
@@ -17,19 +15,16 @@ func (m *Manager) EachLiveRun(v barn.View, fn func(s *model.Spec, phase, quotaRe
 	if err != nil {
 		return err
 	}
-	v.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
-		id := strings.TrimPrefix(key, model.LivePrefix)
-		var spec *model.Spec
-		var st model.State
-		if spec, st, err = m.tables.Run(v, op, id); err != nil {
-			return false
+	for id := range barn.Names(v, model.LivePrefix) {
+		spec, st, err := m.tables.Run(v, op, id)
+		if err != nil {
+			return err
 		}
 		if st.Final() {
-			return true // its remaining slices are being stopped
+			continue // its remaining slices are being stopped
 		}
 		quotaReason := ""
-		unplaced := t.placement.Reasons(id)
-		for _, u := range unplaced {
+		for _, u := range t.placement.Reasons(id) {
 			for _, r := range u.Reasons {
 				if r.Dimension == "quota" {
 					quotaReason = u.Summary
@@ -37,7 +32,6 @@ func (m *Manager) EachLiveRun(v barn.View, fn func(s *model.Spec, phase, quotaRe
 			}
 		}
 		fn(spec, st.Phase, quotaReason)
-		return true
-	})
-	return err
+	}
+	return nil
 }

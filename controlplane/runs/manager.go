@@ -12,7 +12,6 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/runs/streaming"
-	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodeclock"
 	"github.com/runink/runink/internal/plan"
@@ -72,12 +71,11 @@ type Config struct {
 
 // Outcome describes a run that is about to be committed, for its lineage record.
 type Outcome struct {
-	Spec    model.Spec
-	Plan    *plan.Plan
-	Counts  map[string]model.Count // by block, summed across slices
-	Parts   []model.Part
-	Quality []quality.Result
-	Ended   time.Time
+	Spec   model.Spec
+	Plan   *plan.Plan
+	Counts map[string]model.Count // by block, summed across slices
+	Parts  []model.Part
+	Ended  time.Time
 	// Writers holds the result of metastore.Writers for each source that reads a managed table. It is set only for the commit.
 	Writers map[string][]string
 }
@@ -143,21 +141,7 @@ func (m *Manager) currentTerm(op string) (*term, error) {
 // disk is nearly full. Set essential if rejecting the command would do more harm than using disk space for it. Every
 // command that ends attempts is essential.
 func (m *Manager) propose(ctx context.Context, principal, kind, requestID string, essential bool, payload, out any) error {
-	data, err := json.Marshal(payload)
-	if err != nil {
-		return errs.E(errs.Internal, "encode "+kind, "%w", err)
-	}
-	res, err := m.cfg.Barn.Propose(ctx, barn.Command{
-		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID,
-		Time: time.Now(), Essential: essential,
-	})
-	if err != nil || out == nil {
-		return err
-	}
-	if err := json.Unmarshal(res.Data, out); err != nil {
-		return errs.E(errs.Internal, "decode result of "+kind, "%w", err)
-	}
-	return nil
+	return m.cfg.Barn.ProposeJSON(ctx, barn.Command{Kind: kind, Version: 1, Principal: principal, RequestID: requestID, Time: time.Now(), Essential: essential}, payload, out)
 }
 
 // proposeAsLeader proposes a command on behalf of the leader's own loops.

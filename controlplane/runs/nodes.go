@@ -10,10 +10,12 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Nodes returns all admitted nodes, sorted by name.
@@ -64,10 +66,10 @@ func (m *Manager) node(r barn.Reader, mem model.Member) (*apiv1.Node, error) {
 		Name: mem.Name, Role: mem.Role, State: ns.DisplayState(), Cordoned: ns.Draining, DrainReason: ns.WhyDraining(),
 		Addresses: mem.Addresses, Prefix: mem.Prefix.String(), Labels: ns.AllLabels(mem.Name),
 		Capacity: ns.Allocatable().API(), Allocated: used.API(), BootId: ns.Boot, Fingerprint: mem.Fingerprint,
-		Joined: toTime(mem.Joined), LastChange: toTime(ns.Changed), ImageDigest: ns.Image, Version: ns.Version,
+		Joined: apiclient.Timestamp(mem.Joined), LastChange: apiclient.Timestamp(ns.Changed), ImageDigest: ns.Image, Version: ns.Version,
 		NotEnforced: ns.NotEnforced, Revision: v.Rev, ClockAhead: m.clockAhead(mem.Name),
 		Rollout: ns.Rollout.ID,
-		Failing: slices.DeleteFunc(slices.Clone(ns.Failing), func(entry string) bool { return entry == health.LowDisk }),
+		Failing: slicesx.Without(ns.Failing, func(entry string) bool { return entry == health.LowDisk }),
 	}
 	n.Program, _ = m.Program(mem.Name, ns.Boot)
 	if ns.BMC != "" {
@@ -182,9 +184,7 @@ func GrantedSecrets(r barn.Reader, node string, key *apiv1.SliceKey) (_ *model.S
 		return nil, nil, err
 	}
 	for _, x := range slice.Secrets {
-		if !slices.Contains(secrets, x.Path) {
-			secrets = append(secrets, x.Path)
-		}
+		secrets = slicesx.AppendNew(secrets, x.Path)
 	}
 	return spec, secrets, nil
 }
@@ -210,24 +210,22 @@ func Hosts(r barn.Reader) (all []Host, err error) {
 }
 
 // HasRunOf reports whether the node has a placed slice of any run that belongs to owner.
-func (m *Manager) HasRunOf(r barn.Reader, node, owner string) (found bool, err error) {
-	r.Range(model.PlacedPrefix+node+"/", func(key string, _ barn.Value) bool {
+func (m *Manager) HasRunOf(r barn.Reader, node, owner string) (bool, error) {
+	for key := range barn.Scan(r, model.PlacedPrefix+node+"/") {
 		_, run, _ := model.SplitPlaced(key)
-		var spec *model.Spec
-		spec, err = m.tables.Spec(r, run)
-		found = err == nil && spec.Owner == owner
-		return err == nil && !found
-	})
-	return found, err
+		if spec, err := m.tables.Spec(r, run); err != nil || spec.Owner == owner {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // RunsOn returns summaries of the runs that have a slice on the node, sorted by ID.
 func (m *Manager) RunsOn(r barn.View, node string) ([]*apiv1.Run, error) {
 	var ids []string
-	r.Range(model.PlacedPrefix+node+"/", func(key string, _ barn.Value) bool {
+	for key := range barn.Scan(r, model.PlacedPrefix+node+"/") {
 		_, id, _ := model.SplitPlaced(key)
 		ids = append(ids, id)
-		return true
-	})
+	}
 	return m.summaries(r, slices.Compact(ids))
 }

@@ -13,6 +13,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -124,9 +125,7 @@ func (x *peerIndex) set(name string, p *apiv1.Peer) {
 		x.byName, x.submitHosts, x.networks = map[string]*apiv1.Peer{}, map[string]*apiv1.Peer{}, map[string]int{}
 		x.byPrefix, x.byAddress = map[netip.Prefix]*apiv1.Peer{}, map[netip.Addr]map[string]bool{}
 	}
-	if x.changes.prefixes == nil {
-		x.changes.prefixes = map[netip.Prefix]bool{}
-	}
+	mapsx.Init(&x.changes.prefixes)
 	x.sorted = nil
 	x.changes.shared = x.changes.shared || old.GetSubmitHost() || p.GetSubmitHost()
 	if old != nil {
@@ -147,10 +146,7 @@ func (x *peerIndex) add(p *apiv1.Peer) {
 		x.countNetwork(prefix.Addr(), 1)
 	}
 	for _, a := range nodecfg.ParseAddresses(p.Addresses) {
-		if x.byAddress[a] == nil {
-			x.byAddress[a] = map[string]bool{}
-		}
-		x.byAddress[a][p.Node] = true
+		mapsx.Inner(x.byAddress, a)[p.Node] = true
 		x.countNetwork(a, 1)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/retry"
 )
@@ -101,10 +102,7 @@ func peerPrefixes(assignments []*apiv1.SliceAssignment) map[netip.Prefix]bool {
 
 // track records what a session was sent. The caller must hold mu.
 func (l *peerLists) track(s *session, p sentPeers) {
-	if l.sent == nil {
-		l.sent = map[*session]sentPeers{}
-	}
-	l.sent[s] = p
+	mapsx.Set(&l.sent, s, p)
 }
 
 func (l *peerLists) forget(s *session) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"strings"
 	"sync"
 	"time"
 
@@ -30,13 +29,11 @@ const (
 
 // scan schedules a retry for every run in v that is waiting to be retried.
 func (p *publishRetrier) scan(v barn.View) {
-	v.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
-		id := strings.TrimPrefix(key, model.LivePrefix)
+	for id := range barn.Names(v, model.LivePrefix) {
 		if val, ok := v.Get(model.StatePrefix + id); ok {
 			p.handleState(id, val.Data)
 		}
-		return true
-	})
+	}
 }
 
 // handleState receives a run's new state in encoded form. It schedules a retry if a region of the run is waiting to

@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -116,7 +115,7 @@ func (m *Manager) Release(ctx context.Context, v barn.View, principal string, re
 	default:
 		return &apiv1.ReleaseStreamResponse{}, nil
 	}
-	if errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout) {
+	if errs.IsTransient(err) {
 		return nil, err
 	}
 	return &apiv1.ReleaseStreamResponse{Warning: err.Error()}, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/internal/retry"
 )
 
 // How often retention runs, and how many runs one Raft entry deletes.
@@ -24,9 +25,7 @@ func (m *Manager) EnforceRetention(ctx context.Context, lineage func(r barn.Read
 	var runCutoff, lineageCutoff retention.Cutoff
 	var keeper outputKeeper
 	for {
-		select {
-		case <-time.After(m.cfg.TimeScale.Apply(retentionInterval)):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, m.cfg.TimeScale.Apply(retentionInterval)) != nil {
 			return nil
 		}
 		if err := m.retainOnce(ctx, time.Now(), &keeper, &runCutoff, &lineageCutoff, lineage); err != nil && ctx.Err() == nil {

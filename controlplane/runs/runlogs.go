@@ -3,7 +3,6 @@ package runs
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // logRetry is how long Logs waits before it retries an unavailable node, or checks again whether a slice has been
@@ -107,7 +107,7 @@ func (m *Manager) slicesWithLogs(ctx context.Context, req *apiv1.RunLogsRequest)
 		return !ok
 	}
 	if req.Slice == "" && req.Epoch != 0 {
-		if selected := slices.DeleteFunc(slices.Clone(all), lacksAttempt); len(selected) > 0 {
+		if selected := slicesx.Without(all, lacksAttempt); len(selected) > 0 {
 			all = selected
 		}
 	}
@@ -182,7 +182,7 @@ func (l *runLog) copy(ctx context.Context) error {
 			if drainedEpoch != readEpoch {
 				offset, err = l.read(ctx, node, readEpoch, offset, l.follow && !former)
 			}
-			unreadable := errors.Is(err, errs.Unavailable) || errors.Is(err, errs.NotFound)
+			unreadable := errs.IsAny(err, errs.Unavailable, errs.NotFound)
 			if former && l.epoch == 0 && (err == nil || unreadable) && l.t.ctx.Err() == nil {
 				// A newer attempt started while this attempt's log was being read. Retry reading the old attempt's
 				// log while its node is alive. After that, move on to the next attempt: any output that is still

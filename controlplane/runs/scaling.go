@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/wake"
 )
 
 // A coordinator's progress is kept in its node's session, and is written to Barn only with its exit. The number of
@@ -240,7 +241,7 @@ func (c *workerChanges) observe(e barn.Event) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.runs[run] = c.runs[run] || placed
-	signal(c.ready)
+	wake.Up(c.ready)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/apiclient"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 )
@@ -128,8 +129,8 @@ func Sort(runs []*apiv1.Run, order string) {
 	keys := make(map[*apiv1.Run]indexEntry, len(runs))
 	for _, r := range runs {
 		keys[r] = indexEntry{
-			key:  model.NewestKey(&model.Spec{ID: r.Id, Submitted: fromTime(r.Submitted)}),
-			herd: r.Herd, phase: r.State, name: r.Name, duration: runDuration(fromTime(r.Started), fromTime(r.Ended)),
+			key:  model.NewestKey(&model.Spec{ID: r.Id, Submitted: apiclient.Time(r.Submitted)}),
+			herd: r.Herd, phase: r.State, name: r.Name, duration: runDuration(apiclient.Time(r.Started), apiclient.Time(r.Ended)),
 		}
 	}
 	compare := ordering(order)

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 // AgentStream is the server side of AgentService.Session.
@@ -414,11 +415,4 @@ func (s *session) requestLog(r *apiv1.LogRequest) {
 	s.wakeWriter()
 }
 
-func (s *session) wakeWriter() { signal(s.outboxReady) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (s *session) wakeWriter() { wake.Up(s.outboxReady) }

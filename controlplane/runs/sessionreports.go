@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 // slicesPerEntry and bytesPerEntry keep a status entry well below barn.MaxEntry. The size of one slice's report is
@@ -35,7 +36,7 @@ func (s *session) addReport(r *apiv1.StatusReport) {
 	}
 	s.seq = max(s.seq, r.Seq)
 	s.mu.Unlock()
-	signal(s.reportReady)
+	wake.Up(s.reportReady)
 }
 
 // flush records the pending reports in Barn once per report interval. It uses one entry, or several if the reports

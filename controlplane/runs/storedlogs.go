@@ -3,7 +3,6 @@ package runs
 import (
 	"compress/gzip"
 	"context"
-	"errors"
 	"io"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -69,7 +68,7 @@ func (l *runLog) read(ctx context.Context, node string, epoch uint64, offset int
 	if stored == nil || len(stored.Streams) > 0 && l.t.session(node) != nil {
 		var nodeErr error
 		offset, nodeErr = l.t.readLog(ctx, node, &apiv1.SliceKey{Run: l.run, Slice: l.slice, Epoch: epoch}, l.stream, offset, follow, send)
-		if !errors.Is(nodeErr, errs.Unavailable) && !errors.Is(nodeErr, errs.NotFound) || ctx.Err() != nil {
+		if !errs.IsAny(nodeErr, errs.Unavailable, errs.NotFound) || ctx.Err() != nil {
 			return offset, nodeErr
 		}
 		if stored, err = l.storedLog(ctx, epoch); err != nil {

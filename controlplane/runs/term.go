@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/placement"
 	"github.com/runink/runink/controlplane/runs/streaming"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 // term holds the state that this replica keeps during one term as leader: leases, sessions and the leader-only
@@ -118,8 +119,7 @@ func (t *term) inheritLeases(v barn.View, now time.Duration) error {
 	}
 	return barn.Each(v, model.NodePrefix, func(key string, ns model.NodeState) error {
 		name := strings.TrimPrefix(key, model.NodePrefix)
-		busy := false
-		v.Range(model.PlacedPrefix+name+"/", func(string, barn.Value) bool { busy = true; return false })
+		busy := model.HasPlacedSlices(v, name)
 		if ns.Boot == "" || ns.State == model.NodeLost && !busy {
 			return nil
 		}
@@ -154,10 +154,9 @@ func (t *term) observe(ctx context.Context) error {
 		c.scan(ctx, v)
 		p.scan(v)
 		summaries := nodeSummaries{}
-		v.Range(model.NodePrefix, func(key string, value barn.Value) bool {
+		for key, value := range barn.Scan(v, model.NodePrefix) {
 			summaries.update(strings.TrimPrefix(key, model.NodePrefix), barn.Event{Value: value})
-			return true
-		})
+		}
 		for {
 			evs, _, err := w.Next(ctx)
 			if errors.Is(err, barn.ErrCompacted) {
@@ -184,7 +183,7 @@ func (t *term) observe(ctx context.Context) error {
 					node := strings.TrimPrefix(e.Key, "/nodes/")
 					t.endSession(node, errs.E(errs.Denied, "keep session", "node %s was removed", node))
 					t.massLoss.forget(node)
-					signal(t.peers.changed)
+					wake.Up(t.peers.changed)
 				case strings.HasPrefix(e.Key, model.NodePrefix):
 					node := strings.TrimPrefix(e.Key, model.NodePrefix)
 					affectsSelf, affectsPeers := summaries.update(node, e)
@@ -192,13 +191,13 @@ func (t *term) observe(ctx context.Context) error {
 						t.massLoss.forget(node)
 					}
 					if affectsPeers {
-						signal(t.peers.changed)
+						wake.Up(t.peers.changed)
 					}
 					if affectsSelf {
 						t.refreshSessions(node)
 					}
 				case strings.HasPrefix(e.Key, "/nodes/"):
-					signal(t.peers.changed)
+					wake.Up(t.peers.changed)
 				case e.Key == model.ReceiverKey:
 					t.refreshSessions("")
 				case strings.HasPrefix(e.Key, model.StatePrefix) && !e.Deleted:

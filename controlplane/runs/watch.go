@@ -12,6 +12,8 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/wake"
 )
 
 // watchInterval is the minimum time between Watch updates. An update that reports a new run phase is not delayed.
@@ -120,10 +122,7 @@ func (w *watchers) add(run string) (changed <-chan struct{}, stop func()) {
 	c := make(chan struct{}, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.byRun == nil {
-		w.byRun = map[string][]chan struct{}{}
-	}
-	w.byRun[run] = append(w.byRun[run], c)
+	mapsx.Set(&w.byRun, run, append(w.byRun[run], c))
 	return c, func() { w.remove(run, c) }
 }
 
@@ -147,7 +146,7 @@ func (w *watchers) notify(run string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, c := range w.byRun[run] {
-		signal(c)
+		wake.Up(c)
 	}
 }
 
@@ -157,7 +156,7 @@ func (w *watchers) notifyAll() {
 	defer w.mu.Unlock()
 	for _, all := range w.byRun {
 		for _, c := range all {
-			signal(c)
+			wake.Up(c)
 		}
 	}
 }

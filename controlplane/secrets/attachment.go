@@ -1,10 +1,7 @@
 package secrets
 
 import (
-	"encoding/json"
-
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/trust/seal"
 )
 
@@ -27,12 +24,7 @@ func (s *Store) Seal(v barn.View, path string, value []byte) (Attachment, error)
 
 // Attach stores an attachment. The caller must have checked that the cluster still has the attachment's sealing key.
 func Attach(tx *barn.Tx, m barn.Meta, a Attachment) error {
-	data, err := json.Marshal(record{Version: 1, Updated: m.Time, Box: a.Box})
-	if err != nil {
-		return errs.Wrap("store "+a.Path, err)
-	}
-	tx.Put(ClusterSecretKey(a.Path), data)
-	return nil
+	return barn.Put(tx, ClusterSecretKey(a.Path), record{Version: 1, Updated: m.Time, Box: a.Box})
 }
 
 // Detach removes an attachment.

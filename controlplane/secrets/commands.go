@@ -46,13 +46,11 @@ const keyCheckVersion = 2
 
 // HerdInUse returns one reason for each secret that prevents a herd from being deleted.
 func HerdInUse(tx *barn.Tx, herd string) (reasons []string) {
-	tx.Range(prefix+herd+"/", func(key string, v barn.Value) bool {
-		if rec, err := decode(key, v); err == nil && rec.Deleted {
-			return true
+	for key, v := range barn.Scan(tx, prefix+herd+"/") {
+		if rec, err := decode(key, v); err != nil || !rec.Deleted {
+			reasons = append(reasons, "secret "+strings.TrimPrefix(key, prefix+herd+"/")+" belongs to it")
 		}
-		reasons = append(reasons, "secret "+strings.TrimPrefix(key, prefix+herd+"/")+" belongs to it")
-		return true
-	})
+	}
 	return reasons
 }
 
@@ -117,12 +115,7 @@ func remove(tx *barn.Tx, m barn.Meta, payload []byte) ([]byte, error) {
 	if !ok {
 		return nil, secretNotFound(op, p.Herd, p.Path)
 	}
-	data, err := json.Marshal(record{Version: old.Version, Updated: m.Time, Deleted: true})
-	if err != nil {
-		return nil, errs.E(errs.Internal, op, "%w", err)
-	}
-	tx.Put(prefix+p.Herd+"/"+p.Path, data)
-	return []byte("{}"), nil
+	return []byte("{}"), barn.Put(tx, prefix+p.Herd+"/"+p.Path, record{Version: old.Version, Updated: m.Time, Deleted: true})
 }
 
 // recordRead writes nothing, and exists only so that the read appears in the audit log. It returns the sealed values

@@ -36,7 +36,6 @@ func ClusterSecretKey(path string) string { return prefix + Cluster + "/" + path
 // Use it when a restore leaves a setting unchanged, so that the setting keeps its secrets too.
 func KeepClusterSecrets(backup *barn.Tx, current barn.Reader, prefixes ...string) {
 	for _, p := range prefixes {
-		backup.Range(ClusterSecretKey(p), func(k string, _ barn.Value) bool { backup.Delete(k); return true })
-		current.Range(ClusterSecretKey(p), func(k string, v barn.Value) bool { backup.Put(k, v.Data); return true })
+		backup.ReplaceAll(current, ClusterSecretKey(p))
 	}
 }

@@ -4,14 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/trust/seal"
 )
 
@@ -68,7 +67,7 @@ func secretContext(herd, path string, version uint64) []string {
 	return []string{"secret", herd, path, strconv.FormatUint(version, 10)}
 }
 
-var pathPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9][a-z0-9._/-]{0,127}$`) })
+var pathPattern = lazyregexp.New(`^[a-z0-9][a-z0-9._/-]{0,127}$`)
 
 // Put stores a new version of a secret on behalf of principal.
 //
@@ -150,21 +149,17 @@ func (s *Store) Open(ctx context.Context, r Read) (map[string][]byte, error) {
 }
 
 // List returns a herd's secrets without their values, sorted by path.
-func List(r barn.Reader, herd string) ([]Secret, error) {
-	var out []Secret
-	var err error
-	r.Range(prefix+herd+"/", func(key string, v barn.Value) bool {
-		var rec record
-		if rec, err = decode(key, v); err != nil {
-			return false
+func List(r barn.Reader, herd string) (out []Secret, _ error) {
+	for key, v := range barn.Scan(r, prefix+herd+"/") {
+		rec, err := decode(key, v)
+		if err != nil {
+			return out, err
 		}
-		if rec.Deleted {
-			return true
+		if !rec.Deleted {
+			out = append(out, Secret{Herd: herd, Path: strings.TrimPrefix(key, prefix+herd+"/"), Version: rec.Version, Updated: rec.Updated})
 		}
-		out = append(out, Secret{Herd: herd, Path: strings.TrimPrefix(key, prefix+herd+"/"), Version: rec.Version, Updated: rec.Updated})
-		return true
-	})
-	return out, err
+	}
+	return out, nil
 }
 
 // Size returns the size in bytes of a secret's current value, or false if the secret does not exist.
@@ -194,16 +189,5 @@ func decode(key string, v barn.Value) (record, error) {
 }
 
 func (s *Store) propose(ctx context.Context, principal, requestID, kind string, version uint16, payload, out any) error {
-	data, err := json.Marshal(payload)
-	if err != nil {
-		return errs.E(errs.Internal, kind, "%w", err)
-	}
-	res, err := s.barn.Propose(ctx, barn.Command{Kind: kind, Version: version, Payload: data, Principal: principal, RequestID: requestID, Time: time.Now()})
-	if err != nil || out == nil {
-		return err
-	}
-	if err := json.Unmarshal(res.Data, out); err != nil {
-		return errs.E(errs.Internal, kind, "%w", err)
-	}
-	return nil
+	return s.barn.ProposeJSON(ctx, barn.Command{Kind: kind, Version: version, Principal: principal, RequestID: requestID, Time: time.Now()}, payload, out)
 }

@@ -4,13 +4,13 @@ import (
 	"bufio"
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
 
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -52,7 +52,7 @@ func (h *Host) WriteBlobAs(ctx context.Context, principal, herd string, write fu
 	if err := errors.Join(flushErr, err); err != nil {
 		return "", 0, errs.E(errs.Exhausted, "write blob", "%w", err)
 	}
-	digest = "sha256:" + hex.EncodeToString(sum.Sum(nil))
+	digest = blobdir.Digest(sum)
 	_, err = h.Blobs.Upload(ctx, principal, herd, digest, size, 0, artifacts.SourceOf(io.NewSectionReader(f, 0, size), size))
 	return digest, size, err
 }

@@ -110,10 +110,7 @@ func (h *Host) ProposeEncoded(ctx context.Context, principal, kind string, data 
 	if out == nil {
 		return nil
 	}
-	if err := json.Unmarshal(res.Data, out); err != nil {
-		return errs.E(errs.Internal, "decode result of "+kind, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "decode result of "+kind, json.Unmarshal(res.Data, out))
 }
 
 // ProposeForRevision is like Propose, but returns the revision of the keys that the command wrote.

@@ -143,9 +143,3 @@ func (s Set) Restoring(backup *barn.Tx, current barn.View) {
 		}
 	}
 }
-
-// PreservePrefix replaces the backup's keys under prefix with the current state's keys under that prefix.
-func PreservePrefix(backup *barn.Tx, current barn.View, prefix string) {
-	backup.Range(prefix, func(k string, _ barn.Value) bool { backup.Delete(k); return true })
-	current.Range(prefix, func(k string, v barn.Value) bool { backup.Put(k, v.Data); return true })
-}

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Submission is a kind of request with which users submit work.
@@ -42,9 +44,7 @@ func (l *SubmissionLog) Record(kind Submission, err error) {
 		delete(l.failing, kind)
 		return
 	}
-	if l.failing == nil {
-		l.failing = map[Submission]Failures{}
-	}
+	mapsx.Init(&l.failing)
 	f := l.failing[kind]
 	if time.Since(f.Last) > failureMemory {
 		f = Failures{First: time.Now(), Last: time.Now()}

@@ -1,10 +1,10 @@
 package simulate
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Result summarizes how one scheduling algorithm performed on a trace. Times are in seconds.
@@ -61,8 +61,7 @@ func Measure(name string, jobs []Job, cpus int64, starts []int64) Result {
 	slices.Sort(waits)
 	r.MedianWait, r.P95Wait, r.MaxWait = waits[len(waits)/2], waits[len(waits)*95/100], waits[len(waits)-1]
 	var sum, squares float64
-	for _, user := range slices.Sorted(maps.Keys(users)) {
-		u := users[user]
+	for _, u := range mapsx.Sorted(users) {
 		running := u.runtime / (u.runtime + u.wait)
 		r.UserWait, sum, squares = r.UserWait+u.wait/u.jobs/float64(len(users)), sum+running, squares+running*running
 	}

@@ -46,20 +46,9 @@ type Upgrade struct {
 
 // Read returns the record of the last upgrade from file, normally nodecfg.UpgradeFile. It returns NotFound if there
 // was no upgrade or the last one succeeded.
-func Read(file string) (Upgrade, error) {
-	const op = "read the upgrade record"
-	var u Upgrade
-	data, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return u, errs.E(errs.NotFound, op, "%w", err)
-	}
-	if err != nil {
-		return u, errs.E(errs.Unavailable, op, "%w", err)
-	}
-	if err := json.Unmarshal(data, &u); err != nil {
-		return u, errs.E(errs.Corrupt, op, "%s: %w", file, err)
-	}
-	return u, nil
+func Read(file string) (u Upgrade, err error) {
+	err = nodecfg.ReadUpgradeRecord(file, &u)
+	return u, err
 }
 
 // Save replaces the record in file.
@@ -69,10 +58,7 @@ func (u Upgrade) Save(file string) error {
 	if err != nil {
 		return errs.E(errs.Internal, op, "%w", err)
 	}
-	if err := fsx.WriteFileAtomic(file, data, 0o600); err != nil {
-		return errs.E(errs.Unavailable, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Unavailable, op, fsx.WriteFileAtomic(file, data, 0o600))
 }
 
 // Find returns the partition that holds the boot menu and the images, on the same disk as the node's state. It
@@ -274,8 +260,5 @@ func (u Upgrade) MakeDefault() error {
 
 // End removes the record of a successful upgrade.
 func End() error {
-	if err := os.Remove(nodecfg.UpgradeFile); err != nil {
-		return errs.E(errs.Unavailable, "finish the upgrade", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Unavailable, "finish the upgrade", os.Remove(nodecfg.UpgradeFile))
 }

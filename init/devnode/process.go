@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"net"
 	"os"
 	"os/exec"
@@ -159,7 +158,7 @@ func namespaces(uid, gid int) *syscall.SysProcAttr {
 // namespaceError adds a hint to an error from creating namespaces.
 func namespaceError(err error) error {
 	const op = "start the node's processes"
-	if !errors.Is(err, unix.EPERM) && !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EACCES) {
+	if !errs.IsAny(err, unix.EPERM, unix.ENOSPC, unix.EACCES) {
 		return errs.E(errs.Internal, op, "%w", err)
 	}
 	e := errs.E(errs.Denied, op, "cannot create namespaces: %w", err)

@@ -97,20 +97,9 @@ func packageOf(ctx context.Context, file string) string {
 
 // Read returns the record of the last upgrade. It returns NotFound if there was no upgrade or the last one
 // succeeded.
-func (r *Replacer) Read() (Upgrade, error) {
-	const op = "read the upgrade record"
-	var u Upgrade
-	data, err := os.ReadFile(r.File)
-	if errors.Is(err, fs.ErrNotExist) {
-		return u, errs.E(errs.NotFound, op, "%w", err)
-	}
-	if err != nil {
-		return u, errs.E(errs.Unavailable, op, "%w", err)
-	}
-	if err := json.Unmarshal(data, &u); err != nil {
-		return u, errs.E(errs.Corrupt, op, "%s: %w", r.File, err)
-	}
-	return u, nil
+func (r *Replacer) Read() (u Upgrade, err error) {
+	err = nodecfg.ReadUpgradeRecord(r.File, &u)
+	return u, err
 }
 
 func (r *Replacer) save(u Upgrade) error {
@@ -118,10 +107,7 @@ func (r *Replacer) save(u Upgrade) error {
 	if err != nil {
 		return errs.E(errs.Internal, "record the upgrade", "%w", err)
 	}
-	if err := fsx.WriteFileAtomic(r.File, data, 0o600); err != nil {
-		return errs.E(errs.Unavailable, "record the upgrade", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Unavailable, "record the upgrade", fsx.WriteFileAtomic(r.File, data, 0o600))
 }
 
 // Stage unpacks a release next to the running binaries without replacing them, and returns the staged binaries. An

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodeclock"
 )
 
@@ -132,10 +133,7 @@ func (k *timekeeper) recordKiss(server string, err error) {
 		r.delay = 2 * max(k.backoffs[server].delay, ntpInterval)
 		r.until = time.Now().Add(r.delay)
 	}
-	if k.backoffs == nil {
-		k.backoffs = map[string]serverBackoff{}
-	}
-	k.backoffs[server] = r
+	mapsx.Set(&k.backoffs, server, r)
 }
 
 // syncWithCluster corrects the clock using the latest time reading from the cluster, unless the clock is

@@ -1,6 +1,10 @@
 package netd
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/runink/runink/internal/wake"
+)
 
 // watchedFlag is a boolean whose changes can be waited for. It also keeps a down count, which is the number of times
 // that it has become false. An observer can compare two down counts to detect that the flag was briefly false
@@ -25,8 +29,7 @@ func (f *watchedFlag) set(up bool) bool {
 	if !up {
 		f.downs++
 	}
-	close(f.changed)
-	f.changed = make(chan struct{})
+	wake.All(&f.changed)
 	return true
 }
 
@@ -37,8 +40,7 @@ func (f *watchedFlag) invalidate() {
 	defer f.mu.Unlock()
 	f.up = false
 	f.downs++
-	close(f.changed)
-	f.changed = make(chan struct{})
+	wake.All(&f.changed)
 }
 
 // setIfCurrent is like set(true), but does nothing if the down count has changed from the given value.
@@ -49,8 +51,7 @@ func (f *watchedFlag) setIfCurrent(downs int) {
 		return
 	}
 	f.up = true
-	close(f.changed)
-	f.changed = make(chan struct{})
+	wake.All(&f.changed)
 }
 
 // get returns the value, the down count, and a channel that is closed when either changes.

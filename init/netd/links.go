@@ -189,7 +189,7 @@ func joinBond(l netlink.Link, b nodecfg.Bond) error {
 func addVLAN(parent netlink.Link, v nodecfg.VLAN) error {
 	const op = "create VLAN"
 	l, err := ensureLink(v.Name, "vlan", func() netlink.Link {
-		return &netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Name: v.Name, ParentIndex: parent.Attrs().Index}, VlanId: int(v.ID)}
+		return &netlink.Vlan{Name: v.Name, ParentIndex: parent.Attrs().Index, VlanId: int(v.ID)}
 	})
 	if err != nil {
 		return errs.Wrap(op, err)

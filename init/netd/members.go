@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // bondCards holds the members of one bond that netd has seen.
@@ -58,6 +59,6 @@ func (d *daemon) settingsFor(l netlink.Link) ([]nodecfg.IP, []nodecfg.VLAN) {
 }
 
 func (d *daemon) selectSettings(matches func(selector string) bool) ([]nodecfg.IP, []nodecfg.VLAN) {
-	return slices.DeleteFunc(slices.Clone(d.Config.IP), func(ip nodecfg.IP) bool { return !matches(ip.Interface) }),
-		slices.DeleteFunc(slices.Clone(d.Config.VLANs), func(v nodecfg.VLAN) bool { return !matches(v.Parent) })
+	return slicesx.Filter(d.Config.IP, func(ip nodecfg.IP) bool { return matches(ip.Interface) }),
+		slicesx.Filter(d.Config.VLANs, func(v nodecfg.VLAN) bool { return matches(v.Parent) })
 }

@@ -2,11 +2,11 @@ package netd
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -62,9 +62,9 @@ func (d *daemon) reportMissingNICs() {
 		d.Log.Warn(text)
 	}
 	var cards []string
-	for _, i := range slices.Sorted(maps.Keys(d.nics)) {
-		if a := d.nics[i].link.Attrs(); !d.isBondOrVLAN(d.nics[i].link) {
-			card := fmt.Sprintf("%s (%s)", a.Name, permanentMAC(d.nics[i].link))
+	for _, nic := range mapsx.Sorted(d.nics) {
+		if a := nic.link.Attrs(); !d.isBondOrVLAN(nic.link) {
+			card := fmt.Sprintf("%s (%s)", a.Name, permanentMAC(nic.link))
 			if address := pciAddress(sysNet, a.Name); address != "" {
 				card += " at " + nodecfg.PCIPrefix + address
 			}

@@ -297,8 +297,8 @@ func (d *daemon) manageInterface(ctx context.Context, n *nic) {
 		c := &client{
 			transport: &socketTransport{nic: name, mac: n.link.Attrs().HardwareAddr, host: d.Config.Node, scale: d.Config.TimeScale},
 			log:       log, carrier: n.carrier,
-			bind:  func(l *lease) error { return d.bind(n.link, l) },
-			trial: trial{reachable: d.reachable, firstDelay: d.scaled(firstSearchDelay)},
+			bind:      func(l *lease) error { return d.bind(n.link, l) },
+			reachable: d.reachable, firstDelay: d.scaled(firstSearchDelay),
 		}
 		c.run(ctx)
 	}
@@ -349,10 +349,7 @@ func linkUp(name string) error {
 	if err != nil {
 		return errs.E(errs.NotFound, "bring up "+name, "%w", err)
 	}
-	if err := netlink.LinkSetUp(l); err != nil {
-		return errs.E(errs.Internal, "bring up "+name, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "bring up "+name, netlink.LinkSetUp(l))
 }
 
 // prepareIPv6 enables SLAAC on the interface, unless it has a static IPv6 address. With accept_ra=2, the kernel

@@ -3,7 +3,6 @@ package netd
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -11,7 +10,10 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/slicesx"
+	"github.com/runink/runink/internal/wake"
 )
 
 // sourceState is the network configuration contributed by one source, such as an interface's lease or its static
@@ -102,8 +104,7 @@ func (b *publisher) ntp() ([]string, <-chan struct{}) {
 
 func (b *publisher) mergedLocked() nodecfg.NetState {
 	var s nodecfg.NetState
-	for _, name := range slices.Sorted(maps.Keys(b.sources)) {
-		state := b.sources[name]
+	for _, state := range mapsx.Sorted(b.sources) {
 		s.Addresses = append(s.Addresses, state.addrs...)
 		s.Gateways = appendNew(s.Gateways, state.gateways)
 		s.DNS = appendNew(s.DNS, state.dns)
@@ -117,9 +118,7 @@ func (b *publisher) mergedLocked() nodecfg.NetState {
 
 func appendNew(to, from []netip.Addr) []netip.Addr {
 	for _, a := range from {
-		if !slices.Contains(to, a) {
-			to = append(to, a)
-		}
+		to = slicesx.AppendNew(to, a)
 	}
 	return to
 }
@@ -145,8 +144,7 @@ func (b *publisher) publishLocked() error {
 		return err
 	}
 	b.written = string(text)
-	close(b.changed)
-	b.changed = make(chan struct{})
+	wake.All(&b.changed)
 	return nil
 }
 
@@ -168,10 +166,10 @@ func (b *publisher) statusLocked(s nodecfg.NetState) nodecfg.Status {
 			st.Hint = b.clockHint
 		}
 	}
-	for _, nic := range slices.Sorted(maps.Keys(b.failures)) {
+	for nic, err := range mapsx.Sorted(b.failures) {
 		st.State = nodecfg.StateFailed
-		st.Message = fmt.Sprintf("%s: %v; %s", nic, b.failures[nic], st.Message)
-		st.Hint = errs.HintOf(b.failures[nic])
+		st.Message = fmt.Sprintf("%s: %v; %s", nic, err, st.Message)
+		st.Hint = errs.HintOf(err)
 	}
 	return st
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 const (
@@ -36,16 +37,14 @@ func (r *rails) add(link netlink.Link, address netip.Prefix) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	added := rail{link.Attrs().Index, address}
-	if !slices.Contains(r.all, added) {
-		r.all = append(r.all, added)
-	}
-	subnet := slices.DeleteFunc(slices.Clone(r.all), func(o rail) bool { return o.address.Masked() != address.Masked() })
+	r.all = slicesx.AppendNew(r.all, added)
+	subnet := slicesx.Without(r.all, func(o rail) bool { return o.address.Masked() != address.Masked() })
 	if !slices.ContainsFunc(subnet, func(o rail) bool { return o.index != added.index }) {
 		return nil
 	}
 	for _, o := range subnet {
 		// An interface that is down or gone is added again when it returns.
-		if err := o.route(); err != nil && !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, unix.ENODEV) {
+		if err := o.route(); err != nil && !errs.IsAny(err, unix.ENETDOWN, unix.ENODEV) {
 			return errs.E(errs.Internal, "route by source address", "%s: %w", o.address, err)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/retry"
 )
 
 // maxHandshakes limits pending handshakes, each of which costs a goroutine and a signature. One address may hold at
@@ -32,9 +34,7 @@ func Run(ctx context.Context, l net.Listener, handshakeTimeout time.Duration, lo
 			}
 			// Out of descriptors, or a connection reset before it was accepted.
 			log.Warn("cannot accept a connection", "err", err)
-			select {
-			case <-time.After(50 * time.Millisecond):
-			case <-ctx.Done():
+			if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 				return
 			}
 			continue

@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -88,9 +89,7 @@ func (c *Client) setAddresses(addrs []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	inUse := c.addrs[c.current]
-	if !slices.Contains(addrs, inUse) {
-		addrs = append(addrs, inUse)
-	}
+	addrs = slicesx.AppendNew(addrs, inUse)
 	c.addrs, c.current = addrs, slices.Index(addrs, inUse)
 	for addr, cc := range c.conns {
 		if !slices.Contains(addrs, addr) {

@@ -206,8 +206,8 @@ func unquoteConnError(msg string) string {
 	return before + reason + quoted[len(prefix):]
 }
 
-// leaderOf returns the leader hint in err, or nil.
-func leaderOf(err error) *runinkv1.LeaderHint {
+// LeaderOf returns the leader hint in err, or nil.
+func LeaderOf(err error) *runinkv1.LeaderHint {
 	st, ok := status.FromError(err)
 	if !ok {
 		return nil

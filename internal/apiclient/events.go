@@ -33,7 +33,7 @@ func (c *Client) Events(ctx context.Context, req *v1.WatchEventsRequest, handle 
 			return cursor, errs.E(errs.Timeout, "follow events", "%w", context.Cause(ctx))
 		case err == nil && !q.Follow:
 			return cursor, nil
-		case err != nil && !errors.Is(err, errs.Unavailable) && !errors.Is(err, errs.Timeout):
+		case err != nil && !errs.IsTransient(err):
 			return cursor, err
 		}
 		if answered || silentSince.IsZero() {

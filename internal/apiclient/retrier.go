@@ -74,7 +74,7 @@ func (r *retrier) prepareRetry(addr string, err error) bool {
 		return false
 	}
 	var hint []string
-	if l := leaderOf(err); l != nil {
+	if l := LeaderOf(err); l != nil {
 		hint = l.GetAddresses()
 		if r.c.cfg.Nodes != nil {
 			hint = []string{r.c.cfg.Nodes[l.GetNode()]}

@@ -26,8 +26,11 @@ func Verify(r io.Reader, digest string) error {
 }
 
 func compare(sum hash.Hash, digest string) error {
-	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); got != digest {
+	if got := Digest(sum); got != digest {
 		return &MismatchError{Got: got}
 	}
 	return nil
 }
+
+// Digest returns the digest of what has been written to a SHA-256 hash, in the form sha256:<64 hex digits>.
+func Digest(sum hash.Hash) string { return "sha256:" + hex.EncodeToString(sum.Sum(nil)) }

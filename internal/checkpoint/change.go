@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -39,9 +40,9 @@ func (s *Stream) Changes(l Layout, dropped []string) (all []Change) {
 }
 
 func (s *Stream) blockChanges(l Layout, dropped []string) (all []Change) {
-	for _, block := range slices.Sorted(maps.Keys(l.States)) {
+	for block, state := range mapsx.Sorted(l.States) {
 		old, stored := s.States[block]
-		c, current := Change{Block: block, State: Kept}, l.States[block]
+		c, current := Change{Block: block, State: Kept}, state
 		switch {
 		case !stored:
 			c.State = New
@@ -59,8 +60,8 @@ func (s *Stream) blockChanges(l Layout, dropped []string) (all []Change) {
 			all = append(all, Change{block, Lost, "the pipeline has no stateful block with this name"})
 		}
 	}
-	for _, block := range slices.Sorted(maps.Keys(s.Outputs)) {
-		o, current := s.Outputs[block], l.Outputs[block]
+	for block, output := range mapsx.Sorted(s.Outputs) {
+		o, current := output, l.Outputs[block]
 		if rows := o.Unpublished(); rows > 0 && (o.URI != current.URI || o.Columns != current.Columns || slices.Contains(dropped, block)) {
 			all = append(all, Change{block, Lost, fmt.Sprintf("%d committed rows have not been published to %s", rows, o.URI)})
 		} else if o.Header && o.Rows > 0 && o.URI == current.URI && o.Columns != current.Columns {
@@ -72,8 +73,8 @@ func (s *Stream) blockChanges(l Layout, dropped []string) (all []Change) {
 
 // changedOrigin returns the first column or parameter that both states depend on and whose origin differs, or "".
 func changedOrigin(old, current plan.State) string {
-	for _, name := range slices.Sorted(maps.Keys(old.Origins)) {
-		if origin, ok := current.Origins[name]; ok && origin != old.Origins[name] {
+	for name, value := range mapsx.Sorted(old.Origins) {
+		if origin, ok := current.Origins[name]; ok && origin != value {
 			return name
 		}
 	}

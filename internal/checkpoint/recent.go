@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // RecentCounts holds the counts of the most recent period. Quality rules and max_rejected= are evaluated against these
@@ -58,7 +59,7 @@ func EvaluationInterval(s *plan.Stream) time.Duration {
 // Evaluate adds the reports of a checkpoint to a copy of r and evaluates the plan's rules against the result. If it
 // returns an error, the checkpoint must not be committed.
 func (r RecentCounts) Evaluate(p *plan.Plan, now time.Time, reports []Report) (RecentCounts, []quality.Result, error) {
-	blocksWithRules := slices.DeleteFunc(slices.Clone(p.Blocks), func(b plan.Block) bool {
+	blocksWithRules := slicesx.Without(p.Blocks, func(b plan.Block) bool {
 		return len(b.Quality) == 0 && !b.CountsKeys() && (b.MaxRejected == "" || !b.IsStreaming())
 	})
 	if len(blocksWithRules) == 0 {

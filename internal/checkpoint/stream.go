@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -188,10 +189,7 @@ func (s *Stream) Commit(now time.Time, states map[string]plan.State, reports []R
 }
 
 func (s *Stream) count(block string, c Count) {
-	if s.Counts == nil {
-		s.Counts = map[string]Count{}
-	}
-	s.Counts[block] = s.Counts[block].Plus(c)
+	mapsx.Set(&s.Counts, block, s.Counts[block].Plus(c))
 }
 
 func (o *Output) add(now time.Time, p Part) {
@@ -300,8 +298,8 @@ func (s *Stream) Unpublished() bool {
 
 // Blocked returns the name of an output whose publication queue is full, or "" if there is none.
 func (s *Stream) Blocked() string {
-	for _, name := range slices.Sorted(maps.Keys(s.Outputs)) {
-		if len(s.Outputs[name].Queue) >= MaxQueued {
+	for name, output := range mapsx.Sorted(s.Outputs) {
+		if len(output.Queue) >= MaxQueued {
 			return name
 		}
 	}

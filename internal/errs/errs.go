@@ -8,6 +8,7 @@ package errs
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -88,6 +89,22 @@ func WrapAs(kind Kind, op string, err error) error {
 	}
 	return &Error{Kind: kind, Op: op, Err: err}
 }
+
+// Classify adds an operation to err and gives it a kind, whichever it had. It returns nil if err is nil.
+func Classify(kind Kind, op string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &Error{Kind: kind, Op: op, Err: err}
+}
+
+// IsAny reports whether errors.Is is true for one of the targets.
+func IsAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
+
+// IsTransient reports whether err is Unavailable or a Timeout, so that another attempt may succeed.
+func IsTransient(err error) bool { return IsAny(err, Unavailable, Timeout) }
 
 // WithField returns a copy of e with the field, flag or object that the error is about.
 func (e *Error) WithField(f string) *Error { c := *e; c.Field = f; return &c }

@@ -19,6 +19,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Env is the environment variable that arms faults at startup.
@@ -49,10 +51,7 @@ var (
 func Arm(point string, nth int, act Action) (disarm func()) {
 	mu.Lock()
 	defer mu.Unlock()
-	if points == nil {
-		points = map[string]*armedFault{}
-	}
-	points[point] = &armedFault{act: act, nth: nth}
+	mapsx.Set(&points, point, &armedFault{act: act, nth: nth})
 	active.Store(true)
 	return func() {
 		mu.Lock()

@@ -2,6 +2,7 @@
 package fsx
 
 import (
+	"errors"
 	"fmt"
 	"os"
 )
@@ -35,4 +36,20 @@ func SyncDir(dir string) error {
 		return fmt.Errorf("sync %s: %w", dir, err)
 	}
 	return nil
+}
+
+// IsDir reports whether path leads to a directory.
+func IsDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// WriteExisting writes text to a file without creating or truncating it, as the files of procfs and cgroupfs need.
+func WriteExisting(path, text string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Close())
 }

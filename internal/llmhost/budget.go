@@ -2,16 +2,14 @@ package llmhost
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"math/bits"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/lazyregexp"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Tokens is the unit of an amount that counts tokens instead of money.
@@ -23,9 +21,7 @@ type Amount struct {
 	Unit string `json:"unit"` // Tokens, or a currency such as USD
 }
 
-var amountRE = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(\d{1,15}) tokens$|^(\d{1,9})(?:\.(\d{1,9}))? ([A-Z]{3})$`)
-})
+var amountRE = lazyregexp.New(`^(\d{1,15}) tokens$|^(\d{1,9})(?:\.(\d{1,9}))? ([A-Z]{3})$`)
 
 // ParseAmount parses a string such as "200000 tokens" or "0.15 USD".
 func ParseAmount(text string) (Amount, error) {
@@ -66,7 +62,7 @@ type Price struct {
 	Currency string `json:"currency"`
 }
 
-var priceRE = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\S+)=([\d.]+)/([\d.]+) ([A-Z]{3})$`) })
+var priceRE = lazyregexp.New(`^(\S+)=([\d.]+)/([\d.]+) ([A-Z]{3})$`)
 
 // ParsePrices parses strings of the form "MODEL=INPUT/OUTPUT CURRENCY" and returns the prices keyed by model.
 func ParsePrices(texts []string) (map[string]Price, error) {
@@ -93,8 +89,7 @@ func ParsePrices(texts []string) (map[string]Price, error) {
 
 // FormatPrices is the inverse of ParsePrices.
 func FormatPrices(prices map[string]Price) (texts []string) {
-	for _, model := range slices.Sorted(maps.Keys(prices)) {
-		p := prices[model]
+	for model, p := range mapsx.Sorted(prices) {
 		input, _, _ := strings.Cut(Amount{p.Input, p.Currency}.String(), " ")
 		texts = append(texts, model+"="+input+"/"+Amount{p.Output, p.Currency}.String())
 	}

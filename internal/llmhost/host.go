@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // A slice requests connections to these addresses from its node (see package egress). They never resolve in DNS (RFC
@@ -86,7 +88,7 @@ func (s Subjects) Has(subject string) bool {
 
 // With returns the union of the two lists, and reports whether it differs from s.
 func (s Subjects) With(added Subjects) (Subjects, bool) {
-	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(s, added))))
+	all := slicesx.Distinct(s, added)
 	if len(all) > maxSubjects || slices.Contains(all, allSubjects) {
 		all = Subjects{allSubjects}
 	}

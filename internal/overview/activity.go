@@ -2,12 +2,11 @@ package overview
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // QueueRequest returns a request for the pending runs, oldest first.
@@ -53,8 +52,7 @@ func Audit(entries []*v1.AuditEntry) Table {
 	}
 	for _, e := range entries {
 		var details []string
-		for _, name := range slices.Sorted(maps.Keys(e.GetDetail())) {
-			value := e.GetDetail()[name]
+		for name, value := range mapsx.Sorted(e.GetDetail()) {
 			if hex, ok := strings.CutPrefix(value, "sha256:"); ok && len(hex) == 64 {
 				value = "sha256:" + hex[:12] + "…"
 			}

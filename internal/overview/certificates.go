@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
 )
@@ -53,7 +54,7 @@ func ReadCertificates(ctx context.Context, api grpc.ClientConnInterface, cluster
 	all := addressCertificate(address, now)
 	for _, o := range operators.GetOperators() {
 		if !o.GetRevoked() {
-			all = append(all, certificate("Operator "+o.GetName(), timeOf(o.GetExpires()), "runink operator renew", now))
+			all = append(all, certificate("Operator "+o.GetName(), apiclient.Time(o.GetExpires()), "runink operator renew", now))
 		}
 	}
 	for _, der := range cluster.GetAuthorityChain() {
@@ -71,16 +72,9 @@ func ReadCertificates(ctx context.Context, api grpc.ClientConnInterface, cluster
 	return all, nil
 }
 
-func timeOf(t *timestamppb.Timestamp) time.Time {
-	if t == nil {
-		return time.Time{}
-	}
-	return t.AsTime()
-}
-
 func addressCertificate(a *v1.OutsideAddress, now time.Time) []Certificate {
 	const name = "External address"
-	expires := timeOf(a.GetExpires())
+	expires := apiclient.Time(a.GetExpires())
 	switch {
 	case a.GetFailure() != nil:
 		return []Certificate{{name, expires, "renewal failed", "runink cluster address"}}

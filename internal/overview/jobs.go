@@ -3,12 +3,12 @@ package overview
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -67,8 +67,8 @@ func (e Element) In(j *v1.Job) (bool, error) {
 func FormatNamed(named map[string]int64) string {
 	named = job.Disjoint(named)
 	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(named)) {
-		parts = append(parts, fmt.Sprintf("%s: %d", name, named[name]))
+	for name, count := range mapsx.Sorted(named) {
+		parts = append(parts, fmt.Sprintf("%s: %d", name, count))
 	}
 	return strings.Join(parts, ", ")
 }

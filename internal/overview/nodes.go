@@ -9,7 +9,9 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/health"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -69,8 +71,8 @@ func Nodes(nodes []*v1.Node) Table {
 		if namedUsage := FormatNamedUsage(n.GetAllocated(), n.GetCapacity()); namedUsage != "" {
 			row.Notes = append(row.Notes, namedUsage)
 		}
-		for _, key := range slices.Sorted(maps.Keys(n.GetLabels())) {
-			row.Notes = append(row.Notes, "label "+key+"="+n.GetLabels()[key])
+		for key, value := range mapsx.Sorted(n.GetLabels()) {
+			row.Notes = append(row.Notes, "label "+key+"="+value)
 		}
 		for _, limitName := range n.GetNotEnforced() {
 			row.Notes = append(row.Notes, "not enforced: "+limitName)
@@ -134,7 +136,7 @@ func Members(members []*v1.Member, now time.Time) Table {
 			copy(row.Cells[2:], []Cell{
 				{Text: "responding", Tone: Good}, {Text: fmt.Sprint(h.GetBehind()), Value: h.GetBehind()}, {Text: h.GetVersion()}, timeCell(h.GetCertificateEnds()),
 			})
-			for _, p := range health.NodeCertificate(m.GetNode(), timeOf(h.GetCertificateEnds()), now) {
+			for _, p := range health.NodeCertificate(m.GetNode(), apiclient.Time(h.GetCertificateEnds()), now) {
 				row.Problems = append(row.Problems, p.Reason)
 			}
 		}

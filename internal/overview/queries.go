@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // CollapseQueries returns the blocks and counts of a run with one entry for each query. A query receives the rows of the
@@ -75,9 +76,7 @@ func addPart(total, part *v1.BlockCount) {
 }
 
 func addRejected(total, part map[string]int64) map[string]int64 {
-	if total == nil {
-		total = map[string]int64{}
-	}
+	mapsx.Init(&total)
 	for kind, rows := range part {
 		total[kind] += rows
 	}

@@ -11,6 +11,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/retry"
 )
 
 const (
@@ -68,9 +70,7 @@ func (d *Detector) WithTimeoutCause(parent context.Context, timeout time.Duratio
 	go func() {
 		defer cancel(cause)
 		for wait := timeout; wait > 0; wait = d.Grace() {
-			select {
-			case <-time.After(wait):
-			case <-ctx.Done():
+			if retry.Sleep(ctx, wait) != nil {
 				return
 			}
 		}

@@ -41,3 +41,13 @@ func (p *Plan) SchemaOf(b *Block) (Schema, bool) {
 	s, ok := p.Schemas[name]
 	return s, ok
 }
+
+// FindSlice returns the slice with the given name, or nil.
+func (p *Plan) FindSlice(name string) *Slice {
+	for i := range p.Slices {
+		if p.Slices[i].Name == name {
+			return &p.Slices[i]
+		}
+	}
+	return nil
+}

@@ -72,15 +72,7 @@ func SplitHerd(name, reader string) (herd, table string) {
 // TableNameHint is the hint to show with an error from ParseTableName.
 const TableNameHint = "write TABLE or SCHEMA.TABLE; each part has at most 63 letters, digits and _, and does not start with a digit"
 
-func isTableNamePart(part string) bool {
-	for i, c := range []byte(part) {
-		isLetter := c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
-		if !isLetter && (i == 0 || c < '0' || c > '9') {
-			return false
-		}
-	}
-	return part != "" && len(part) <= maxTableNamePart
-}
+func isTableNamePart(part string) bool { return IsVariable(part) && len(part) <= maxTableNamePart }
 
 // ManagedTable returns the name of the managed table that a source or sink uses, or "".
 func (b *Block) ManagedTable() string {

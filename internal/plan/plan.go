@@ -553,3 +553,11 @@ type ColumnRef struct {
 	Block string `json:"block"`
 	Field string `json:"field"`
 }
+
+// Place returns the position as file:line:col, or "" if it has no file.
+func (p Pos) Place() string {
+	if p.File == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s:%d:%d", p.File, p.Line, p.Col)
+}

@@ -42,9 +42,9 @@ func isNested(typ string) bool {
 // Shape returns the shape in which the field is stored. The shape has no children if the values are scalars or are
 // stored as JSON text.
 func (f *Field) Shape() Shape {
-	s := Shape{Field: Field{Type: f.Type, Layout: f.Layout, Stored: f.Stored}}
+	s := Shape{Type: f.Type, Layout: f.Layout, Stored: f.Stored}
 	if element, list := Element(f.Type); list {
-		s = Shape{Field: Field{Type: List}, Of: []Shape{{Field: Field{Type: element}}}}
+		s = Shape{Type: List, Of: []Shape{{Type: element}}}
 	}
 	if isNested(f.Type) && f.Stored != "" {
 		s.Stored = ""
@@ -146,7 +146,7 @@ var leafTypes = []string{
 
 func parseLeaf(text string) (s Shape, ok bool) {
 	if text == "date" {
-		return Shape{Field: Field{Type: "time", Layout: time.DateOnly}}, true
+		return Shape{Type: "time", Layout: time.DateOnly}, true
 	}
 	typ, stored, hasStorage := strings.Cut(text, "[")
 	s.Type = strings.Replace(typ, " ", ",", 1)

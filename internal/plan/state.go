@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -68,7 +69,7 @@ func (p *Plan) StateOf(b *Block) *State {
 	}
 	shape, keys := []string{string(st.Kind)}, st.Key
 	for _, on := range st.On {
-		keys = append(keys[:len(keys):len(keys)], on.Left+"="+on.Right)
+		keys = append(slices.Clip(keys), on.Left+"="+on.Right)
 	}
 	if len(keys) > 0 {
 		shape = append(shape, "by "+FormatFields(in, keys))

@@ -10,18 +10,9 @@ import (
 	"unicode/utf8"
 )
 
-// isDNSLabel reports whether s is a lower-case DNS label (RFC 1123, section 2.1). It avoids a regular expression,
-// which every slice process would have to compile at startup.
-func isDNSLabel(s string) bool {
-	if s == "" || len(s) > 63 || s[0] == '-' || s[len(s)-1] == '-' {
-		return false
-	}
-	for _, c := range []byte(s) {
-		if c != '-' && (c < '0' || c > '9') && (c < 'a' || c > 'z') {
-			return false
-		}
-	}
-	return true
+// IsDNSLabel reports whether s is a DNS label (RFC 1123) in lower case.
+func IsDNSLabel(s string) bool {
+	return s != "" && len(s) <= 63 && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789-") == "" && s[0] != '-' && s[len(s)-1] != '-'
 }
 
 // IsNodeLabel reports whether s is a valid key or value for a node label: 1 to 63 letters, digits and . _ / -,
@@ -197,7 +188,7 @@ func (p *Plan) validateSlices(order map[string]int) (map[string][]string, error)
 	seen, placed := map[string]bool{}, map[string]bool{}
 	for at, s := range p.Slices {
 		inSlice := make(map[string]bool, len(s.Blocks))
-		if !isDNSLabel(s.Name) {
+		if !IsDNSLabel(s.Name) {
 			return nil, fmt.Errorf("slice name %q is not a DNS label", s.Name)
 		}
 		if seen[s.Name] {

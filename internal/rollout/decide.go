@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // The details of a node whose wait has no deadline.
@@ -79,7 +80,7 @@ func Decide(r *v1.Rollout, c *Cluster) []*Step {
 	if !suspended || r.State == Paused && !slices.ContainsFunc(r.Nodes, Remains) {
 		r.State = d.state(stopped)
 	}
-	changes := slices.DeleteFunc(slices.Clone(r.Nodes), func(s *Step) bool { return !d.changed[s] })
+	changes := slicesx.Filter(r.Nodes, func(s *Step) bool { return d.changed[s] })
 	slices.SortStableFunc(changes, func(a, b *Step) int { return falseFirst(IsHeld(a), IsHeld(b)) })
 	return changes
 }
@@ -97,7 +98,7 @@ func (d *decision) move(s *Step, phase, detail string) {
 }
 
 func (d *decision) inPhase(phases ...string) []*Step {
-	return slices.DeleteFunc(slices.Clone(d.r.Nodes), func(s *Step) bool { return !slices.Contains(phases, s.Phase) })
+	return slicesx.Filter(d.r.Nodes, func(s *Step) bool { return slices.Contains(phases, s.Phase) })
 }
 
 func (d *decision) classOf(s *Step) class {

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -143,10 +144,8 @@ func (o *object) copy(ctx context.Context, w io.Writer, offset, length int64) er
 			return fmt.Errorf("read s3://%s/%s: the server's responses keep ending at byte %d of %d: %w", o.bucket, o.Name, offset, o.Size, truncated)
 		}
 		if length > 0 && retries > 0 {
-			select {
-			case <-time.After(time.Duration(retries) * 100 * time.Millisecond):
-			case <-ctx.Done():
-				return ctx.Err()
+			if err := retry.Sleep(ctx, time.Duration(retries)*100*time.Millisecond); err != nil {
+				return err
 			}
 		}
 	}

@@ -254,3 +254,8 @@ type Fail struct {
 func IsPeerFailure(kind string) bool {
 	return kind == errs.Unavailable.String() || kind == errs.Fenced.String() || kind == errs.Timeout.String()
 }
+
+// FailWith returns the Fail that describes err.
+func FailWith(err error) *Fail {
+	return &Fail{Kind: errs.KindOf(err).String(), Message: err.Error(), Hint: errs.HintOf(err)}
+}

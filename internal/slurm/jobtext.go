@@ -3,14 +3,13 @@ package slurm
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -146,8 +145,8 @@ func resourceText(j *v1.Job, memory func(int64) string) string {
 
 func totalText(j *v1.Job, total *v1.JobShare, memory func(int64) string) string {
 	text := fmt.Sprintf("cpu=%d,mem=%s,node=%d,billing=%[1]d", j.Cpus, memory(total.Memory), nodeCount(j))
-	for _, name := range slices.Sorted(maps.Keys(total.Named)) {
-		text += "," + resourceName(name) + "=" + decimal(total.Named[name])
+	for name, count := range mapsx.Sorted(total.Named) {
+		text += "," + resourceName(name) + "=" + decimal(count)
 	}
 	return text
 }
@@ -163,8 +162,8 @@ func resourceName(name string) string {
 // requestText formats named resources in the syntax of a request, such as gres:gpu:2.
 func requestText(named map[string]int64) string {
 	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(named)) {
-		parts = append(parts, strings.Replace(resourceName(name), "/", ":", 1)+":"+decimal(named[name]))
+	for name, count := range mapsx.Sorted(named) {
+		parts = append(parts, strings.Replace(resourceName(name), "/", ":", 1)+":"+decimal(count))
 	}
 	return cmp.Or(strings.Join(parts, ","), "N/A")
 }

@@ -3,11 +3,11 @@ package slurm
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -99,8 +99,8 @@ func tresJSON(resource string, count int64) object {
 
 func totalJSON(j *v1.Job, total *v1.JobShare) []object {
 	list := []object{tresJSON("cpu", int64(j.Cpus)), tresJSON("mem", total.Memory>>20), tresJSON("node", int64(nodeCount(j)))}
-	for _, name := range slices.Sorted(maps.Keys(total.Named)) {
-		list = append(list, tresJSON(resourceName(name), total.Named[name]))
+	for name, count := range mapsx.Sorted(total.Named) {
+		list = append(list, tresJSON(resourceName(name), count))
 	}
 	return list
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -158,9 +159,9 @@ func gresCounts(named, counts map[string]int64) string {
 
 // namedText formats a node's named resources as the tail of a TRES list, such as ",gres/gpu=2".
 func namedText(named map[string]int64) (text string) {
-	for _, name := range slices.Sorted(maps.Keys(named)) {
+	for name, count := range mapsx.Sorted(named) {
 		if !strings.HasPrefix(name, "licence/") {
-			text += "," + resourceName(name) + "=" + decimal(named[name])
+			text += "," + resourceName(name) + "=" + decimal(count)
 		}
 	}
 	return text

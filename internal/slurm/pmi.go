@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
@@ -46,9 +47,7 @@ func processMapping(tasks []*v1.StepTask) string {
 			size++
 		}
 		tasks = tasks[size:]
-		if !slices.Contains(shares, share) {
-			shares = append(shares, share)
-		}
+		shares = slicesx.AppendNew(shares, share)
 		node := slices.Index(shares, share)
 		if n := len(blocks) - 1; n >= 0 && blocks[n][0]+blocks[n][1] == node && blocks[n][2] == size {
 			blocks[n][1]++

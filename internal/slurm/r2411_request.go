@@ -3,12 +3,12 @@ package slurm
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -19,9 +19,9 @@ type request struct{ *v1.Job }
 
 // gresList formats generic resources, such as gres/gpu:h100:2.
 func gresList(named map[string]int64) (items []string) {
-	for _, name := range slices.Sorted(maps.Keys(named)) {
+	for name, count := range mapsx.Sorted(named) {
 		if !strings.HasPrefix(name, "licence/") {
-			items = append(items, resourceName(name)+":"+decimal(named[name]))
+			items = append(items, resourceName(name)+":"+decimal(count))
 		}
 	}
 	return items

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -129,7 +130,7 @@ func (l listing) associations(users []*v1.User) (rows []association) {
 		return []association{{}}
 	}
 	for _, u := range users {
-		herds := slices.DeleteFunc(slices.Clone(u.Herds), func(herd string) bool {
+		herds := slicesx.Without(u.Herds, func(herd string) bool {
 			return !matchesFilter(l.names["account"], herd) || !matchesFilter(l.names["user"], u.Name)
 		})
 		for i, herd := range herds {
@@ -250,10 +251,7 @@ func limitsText(r *v1.Resources) string {
 
 // findBudget returns the named budget, or nil.
 func findBudget(site *v1.ListPartitionsResponse, name string) *v1.Budget {
-	if at := slices.IndexFunc(site.Budgets, func(b *v1.Budget) bool { return b.Name == name }); at >= 0 {
-		return site.Budgets[at]
-	}
-	return nil
+	return slicesx.First(site.Budgets, func(b *v1.Budget) bool { return b.Name == name })
 }
 
 func budgetText(site *v1.ListPartitionsResponse, name string) (text string) {

@@ -138,7 +138,7 @@ func (a *allocation) await(ctx context.Context, timeout time.Duration) (*jobcall
 	for start, backoff := time.Now(), cmdline.NewBackoff(); ; {
 		jobs, err := a.list(ctx, &v1.ListJobsRequest{Ids: []uint64{a.id}})
 		switch {
-		case cmdline.Transient(err):
+		case errs.IsTransient(err):
 		case err != nil:
 			return nil, err
 		case len(jobs) == 0:
@@ -147,7 +147,7 @@ func (a *allocation) await(ctx context.Context, timeout time.Duration) (*jobcall
 			return nil, fmt.Errorf("job allocation %d has been revoked: %s", a.id, cmp.Or(jobs[0].Message, jobs[0].State))
 		case jobs[0].State == job.Running:
 			call, err := a.open(ctx)
-			if errors.Is(err, errs.Conflict) || errors.Is(err, errs.Exhausted) || cmdline.Transient(err) {
+			if errs.IsAny(err, errs.Conflict, errs.Exhausted) || errs.IsTransient(err) {
 				break // the job has already ended, or its node is still preparing it
 			}
 			if announced && err == nil {
@@ -181,10 +181,10 @@ func (a *allocation) open(ctx context.Context) (*jobcall.Call, error) {
 func (a *allocation) hold(ctx context.Context, call *jobcall.Call) {
 	defer close(a.done)
 	for {
-		if a.lostErr = a.watchCall(call); !cmdline.Transient(a.lostErr) {
+		if a.lostErr = a.watchCall(call); !errs.IsTransient(a.lostErr) {
 			return
 		}
-		for cmdline.Transient(a.lostErr) && ctx.Err() == nil {
+		for errs.IsTransient(a.lostErr) && ctx.Err() == nil {
 			call, a.lostErr = a.open(ctx)
 		}
 		if a.lostErr != nil {

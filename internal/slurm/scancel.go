@@ -118,7 +118,7 @@ func (p *process) cancelMany(ctx context.Context, refs []reference) ([]reference
 	}); {
 	case err == nil:
 		return slices.DeleteFunc(refs, func(r reference) bool { return !slices.Contains(resp.Remaining, r.id) }), nil
-	case cmdline.Transient(err):
+	case errs.IsTransient(err):
 		return nil, err
 	}
 	// The rejection is repeated, and reported, for each job.
@@ -297,7 +297,7 @@ func (p *process) changeOne(ctx context.Context, req *v1.ChangeJobRequest, r ref
 		_, callErr = c.Change(ctx, req)
 		return callErr
 	})
-	if callErr == nil || cmdline.Transient(err) {
+	if callErr == nil || errs.IsTransient(err) {
 		return nil, err
 	}
 	return err, nil

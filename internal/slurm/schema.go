@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
@@ -75,10 +76,7 @@ func printJSON[T any](ctx context.Context, p *process, o *options, name string, 
 		e := Encoder{p, schema}
 		document, convert = e.document(site.Caller, more), func(row T) object { return current(e, row) }
 	}
-	list := make([]object, len(rows))
-	for i, row := range rows {
-		list[i] = convert(row)
-	}
+	list := slicesx.Map(rows, convert)
 	document[name] = list
 	out := json.NewEncoder(p.Stdout)
 	out.SetIndent("", "  ")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -86,7 +87,7 @@ func (p *process) ping(ctx context.Context) error {
 		site, err = c.ListPartitions(ctx, &v1.ListPartitionsRequest{Brief: true})
 		return err
 	})
-	if cmdline.Transient(err) {
+	if errs.IsTransient(err) {
 		fmt.Fprintln(p.Stdout, "Slurmctld(primary) at (null) is DOWN")
 		return p.Outage(err)
 	}

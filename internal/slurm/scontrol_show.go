@@ -45,7 +45,7 @@ func (p *process) showJobs(ctx context.Context, o *options, ids string) error {
 	if err != nil {
 		return err
 	}
-	jobs, err := p.recentJobs(ctx, selection{refs: refs, details: o.Has("details") || o.Has("json"), period: period{since: p.Now.Add(-minJobAge)}})
+	jobs, err := p.recentJobs(ctx, selection{refs: refs, details: o.Has("details") || o.Has("json"), since: p.Now.Add(-minJobAge)})
 	if errors.Is(err, errUnknownJob) && p.usesCurrentSchema(o) { // Slurm prints an empty list.
 		err = nil
 	}

@@ -26,7 +26,7 @@ func (p *process) sdiag(ctx context.Context, o *options, args []string) error {
 		return err
 	}
 	since := p.Now.Truncate(24 * time.Hour)
-	jobs, err := p.fetch(ctx, selection{period: period{since: since}})
+	jobs, err := p.fetch(ctx, selection{since: since})
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -232,9 +232,9 @@ func nodeOrReason(j *v1.Job) string {
 
 func licenceText(j *v1.Job) string {
 	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(j.Spec.PerJob)) {
+	for name, count := range mapsx.Sorted(j.Spec.PerJob) {
 		if licence, ok := strings.CutPrefix(name, "licence/"); ok {
-			parts = append(parts, licence+":"+decimal(j.Spec.PerJob[name]))
+			parts = append(parts, licence+":"+decimal(count))
 		}
 	}
 	return cmp.Or(strings.Join(parts, ","), null)

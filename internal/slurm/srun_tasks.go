@@ -18,6 +18,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/jobcall"
@@ -70,10 +71,8 @@ func awaitLimit(ctx context.Context, limit time.Duration, suspended func(context
 	end := time.Now().Add(limit)
 	before, firstErr := suspended(ctx)
 	for left := max(1, time.Until(end)); left > 0; {
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, max(time.Second, left)) != nil {
 			return nil
-		case <-time.After(max(time.Second, left)):
 		}
 		total, err := suspended(ctx)
 		if err = cmp.Or(firstErr, err); err != nil {

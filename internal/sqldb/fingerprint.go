@@ -5,7 +5,9 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"io"
-	"slices"
+
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // fingerprint identifies a row by two hashes. The identity hash covers the cursor column and the primary key. It is
@@ -100,7 +102,7 @@ func (f *rowFilter) dropAdded(listed, current rowGroups) {
 		for _, row := range rows {
 			unmatched[row]++
 		}
-		added := slices.DeleteFunc(slices.Clone(current[identity]), func(row uint32) bool {
+		added := slicesx.Without(current[identity], func(row uint32) bool {
 			unmatched[row]--
 			return unmatched[row] >= 0
 		})
@@ -111,9 +113,7 @@ func (f *rowFilter) dropAdded(listed, current rowGroups) {
 }
 
 func (f *rowFilter) drop(identity uint64, rows []uint32) {
-	if f.droppedRows == nil {
-		f.droppedRows = map[fingerprint]int{}
-	}
+	mapsx.Init(&f.droppedRows)
 	for _, row := range rows {
 		f.droppedRows[fingerprint{identity, row}]++
 	}

@@ -13,6 +13,7 @@ package builder
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -46,7 +47,6 @@ type Options struct {
 	// different versions of this binary and concurrent builds can share it.
 	Cache  string
 	Output string // path of the program; an existing file is replaced
-	OS     string // a GOOS value; empty means linux
 	Arch   string // a GOARCH value; empty means this machine's
 }
 
@@ -102,7 +102,7 @@ func Program(ctx context.Context, o Options) error {
 	cmd.Dir = dir
 	// An early interrupt makes the go command leave its temporary directory behind, so put that directory inside
 	// tmp.
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+orDefault(o.OS, "linux"), "GOARCH="+orDefault(o.Arch, runtime.GOARCH), "GOTMPDIR="+tmp)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS=linux", "GOARCH="+cmp.Or(o.Arch, runtime.GOARCH), "GOTMPDIR="+tmp)
 	// The go command waits for its compilers if it is interrupted, but not if it is killed.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 10 * time.Second
@@ -119,13 +119,6 @@ func Program(ctx context.Context, o Options) error {
 	}
 	return errs.E(errs.Invalid, op, "go build: %w\n%s", err, strings.TrimRight(stderr.String(), "\n")).
 		WithHint("fix the compiler errors; runink check shows the location of most of them")
-}
-
-func orDefault(s, def string) string {
-	if s == "" {
-		return def
-	}
-	return s
 }
 
 // writeOverlay writes the generated files under tmp and returns the path of an overlay file for the go command. The

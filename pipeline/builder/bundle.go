@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/arch"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/bundle"
 	"github.com/runink/runink/pipeline/engine/files"
 )
@@ -29,7 +29,7 @@ func Bundle(ctx context.Context, p *plan.Plan, dir, cache, path string, archs ..
 // BundleWithFiles is like Bundle, but takes the files of external steps from stepFiles.
 func BundleWithFiles(ctx context.Context, p *plan.Plan, dir string, stepFiles fs.FS, cache, path string, archs ...string) (digest string, err error) {
 	const op = "build bundle"
-	if archs = slices.Compact(slices.Sorted(slices.Values(archs))); len(archs) == 0 {
+	if archs = slicesx.Distinct(archs); len(archs) == 0 {
 		archs = []string{runtime.GOARCH}
 	}
 	if err := arch.Check(archs...); err != nil {

@@ -27,15 +27,14 @@ import (
 	"hash"
 	"io"
 	"io/fs"
-	"regexp"
 	"sort"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -63,10 +62,8 @@ func ConnectorFile(goos, goarch, scheme string) string {
 }
 
 var (
-	programName   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^bin/([a-z0-9]+)-([a-z0-9]+)/main\.zst$`) })
-	connectorName = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^connect/([a-z0-9]+)-([a-z0-9]+)/([a-z][a-z0-9+-]*)\.zst$`)
-	})
+	programName   = lazyregexp.New(`^bin/([a-z0-9]+)-([a-z0-9]+)/main\.zst$`)
+	connectorName = lazyregexp.New(`^connect/([a-z0-9]+)-([a-z0-9]+)/([a-z][a-z0-9+-]*)\.zst$`)
 )
 
 // Program is an executable in a bundle, in the form that Compress writes.

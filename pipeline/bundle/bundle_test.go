@@ -65,12 +65,6 @@ func TestRoundTrip(t *testing.T) {
 		if b.Digest != digest || b.Plan.Name != "p" || got.String() != program {
 			t.Errorf("digest, plan name, program = %s, %q, %q; want %s, \"p\", %q", b.Digest, b.Plan.Name, got.String(), digest, program)
 		}
-		if _, err := Verify(bytes.NewReader(data), digest); err != nil {
-			t.Error(err)
-		}
-		if _, err := Verify(bytes.NewReader(data), "sha256:00"); !errors.Is(err, errs.Corrupt) {
-			t.Errorf("Verify with the wrong digest = %v, want Corrupt", err)
-		}
 	}
 }
 

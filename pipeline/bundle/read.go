@@ -144,19 +144,6 @@ func (b *Bundle) readEntry(h *tar.Header, tr io.Reader, tw *tar.Writer, visit fu
 	return nil
 }
 
-// Verify reads an archive and returns errs.Corrupt if it does not have the expected digest.
-func Verify(r io.Reader, digest string) (*Bundle, error) {
-	b, err := Read(r)
-	if err != nil {
-		return nil, err
-	}
-	if b.Digest != digest {
-		return nil, errs.E(errs.Corrupt, "verify bundle", "digest is %s, expected %s", b.Digest, digest).
-			WithHint("fetch the bundle again; this is a different bundle, or it was modified in transit")
-	}
-	return b, nil
-}
-
 // errorTrackingReader records the underlying read error, which package tar would hide behind its own errors.
 type errorTrackingReader struct {
 	r   io.Reader

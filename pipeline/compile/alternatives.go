@@ -3,9 +3,9 @@ package compile
 import (
 	"bytes"
 	"cmp"
-	"maps"
 	"slices"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/lint"
@@ -70,9 +70,9 @@ func candidateGroups(ambiguous []*lint.AmbiguousColumn, hasErrors bool, src []by
 	if len(misread) > 1 {
 		groups = slices.Insert(groups, 0, misread)
 	}
-	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-		if len(byKind[kind]) > 1 {
-			groups = append(groups, byKind[kind])
+	for _, members := range mapsx.Sorted(byKind) {
+		if len(members) > 1 {
+			groups = append(groups, members)
 		}
 	}
 	return append(groups, untidy...)

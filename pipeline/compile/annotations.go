@@ -16,12 +16,12 @@ func (s *scenario) parseAnnotate(b *graph.Block) {
 		switch {
 		case b.IsUnbound():
 		case b.Binding == nil:
-			s.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@annotate is not allowed on %s, which is not a Go step", b.Name).
+			s.Diags.AddAt(lang.CodeMisplaced, m, "@annotate is not allowed on %s, which is not a Go step", b.Name).
 				WithHint("move it to the Go step that calls ctx.Annotate; @llm steps do not need it")
 		case !b.Properties().OneToOne:
 			s.notImplemented(m.Pos, m.Width(), "@annotate on a Go step that does not map each row to exactly one row")
 		case !b.Step.Context:
-			s.Diags.Add(lang.CodeSignature, m.Pos, m.Width(), "%s cannot annotate rows because it has no *sdk.Context parameter", b.Step.Func).
+			s.Diags.AddAt(lang.CodeSignature, m, "%s cannot annotate rows because it has no *sdk.Context parameter", b.Step.Func).
 				WithHint("add a *sdk.Context as the first parameter and call its Annotate method")
 		case b.InSchema != nil:
 			s.setAnnotationKey(b, m, nil)
@@ -83,7 +83,7 @@ func (s *scenario) addAnnotationOutput(p *plan.Plan) {
 // checkReservedURI rejects an output whose URI is reserved for the run's annotations.
 func (s *scenario) checkReservedURI(b *graph.Block, v lang.Value) {
 	if b.Kind.Output() && v.Text == annotation.OutputURI {
-		s.Diags.Add(lang.CodeURI, v.At(0), len(v.Text), "%s is reserved for the run's annotations", v.Text).WithHint("choose a different file name")
+		s.Diags.AddAtText(lang.CodeURI, v, "%s is reserved for the run's annotations", v.Text).WithHint("choose a different file name")
 	}
 }
 

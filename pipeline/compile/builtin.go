@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/cdc"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
@@ -16,7 +18,7 @@ import (
 
 // Builtins returns the built-in steps that a pipeline can use.
 func Builtins() []*operator.Def {
-	return slices.DeleteFunc(slices.Clone(steps.Steps), func(d *operator.Def) bool { return d.Check == nil })
+	return slicesx.Without(steps.Steps, func(d *operator.Def) bool { return d.Check == nil })
 }
 
 func builtinNames() []string {
@@ -51,7 +53,7 @@ func (s *scenario) checkBuiltinStep(b *graph.Block, name lang.Value) {
 		if i := slices.IndexFunc(defs, func(b *operator.Def) bool { return slices.Contains(b.Aliases, name.Text) }); i >= 0 {
 			hint = "use the built-in step " + defs[i].Name
 		}
-		s.Diags.Add(lang.CodeStep, name.At(0), max(len(name.Text), 1), "unknown step %q", name.Text).WithHint("%s", hint)
+		s.Diags.AddAtText(lang.CodeStep, name, "unknown step %q", name.Text).WithHint("%s", hint)
 		return
 	}
 	b.Step = &plan.Step{Kind: plan.StepKind(name.Text), SQL: b.Query != nil && b.Query.Query != nil}
@@ -65,7 +67,7 @@ func (s *scenario) checkBuiltinStep(b *graph.Block, name lang.Value) {
 		s.Diags.Add(lang.CodeKey, a.KeyPos, 3, "key= applies only to steps that group rows, not to %s", name.Text).
 			WithHint("%s", cmp.Or(backquoteHint(head, "key"), `remove it, or write @step("aggregate", key=[…], …)`))
 	}
-	c := &operator.Call{Compiler: &stepCompiler{s, b}, Name: b.Name, Head: head, Diags: s.Diags, Step: b.Step, SQLNulls: s.nulls == plan.NullsSQL}
+	c := &operator.Call{Compiler: &stepCompiler{s, b}, Head: head, Diags: s.Diags, Step: b.Step, SQLNulls: s.nulls == plan.NullsSQL}
 	c.Streaming, c.Changelog = b.IsStreaming(), b.IsChangelog()
 	if b.Window != nil {
 		c.Window = new(b.Window.Timed)
@@ -86,13 +88,13 @@ func (s *scenario) expandAsQuery(b *graph.Block, def *operator.Def, inputs []*gr
 	for i, in := range inputs {
 		if in.Schema != nil && cdc.HasUnreadOperation(in.Block) { // Like SELECT *, the step compares only the table's own columns.
 			operation, own := cdc.OperationOf(in.Block), *in.Schema
-			own.Fields = slices.DeleteFunc(slices.Clone(own.Fields), func(f plan.Field) bool { return f.Name == operation })
+			own.Fields = slicesx.Without(own.Fields, func(f plan.Field) bool { return f.Name == operation })
 			inputs[i] = &graph.Stream{Block: in.Block, Schema: &own}
 		}
 	}
 	b.Inputs, b.Output, b.Query = inputs, &graph.Stream{Block: b}, b
 	inheritFlow(b)
-	c := &operator.Call{Compiler: &stepCompiler{s, b}, Name: b.Name, Head: written, Diags: s.Diags, Streaming: b.IsStreaming()}
+	c := &operator.Call{Compiler: &stepCompiler{s, b}, Head: written, Diags: s.Diags, Streaming: b.IsStreaming()}
 	def.Check(c)
 	for _, key := range []string{"when", "with", "on", "kind", "key", "within", "reads", "writes"} {
 		if a := written.Arg(key); a != nil {
@@ -137,7 +139,7 @@ func (s *scenario) prependStep(b *graph.Block, suffix string, derive *lang.Annot
 	// The syntax tree is compiled several times, and must not change.
 	head := new(*b.AST.Head)
 	b.AST = new(*b.AST)
-	b.AST.Head, head.Args = head, slices.DeleteFunc(slices.Clone(head.Args), func(a lang.Arg) bool {
+	b.AST.Head, head.Args = head, slicesx.Without(head.Args, func(a lang.Arg) bool {
 		isCondition := a.Key == "when" && !a.Column
 		if isCondition {
 			derive.Args = append(derive.Args, a)
@@ -171,14 +173,14 @@ func (s *scenario) stepArgs(b *graph.Block, allowed ...string) []*lang.Arg {
 			continue
 		}
 		if len(allowed) > 0 && (a.Column || !slices.Contains(allowed, a.Key)) {
-			known := append(slices.DeleteFunc(slices.Clone(allowed), func(k string) bool { return k == operator.NoKeys }), "name", "from", "when", "on_error")
+			known := append(slicesx.Without(allowed, func(k string) bool { return k == operator.NoKeys }), "name", "from", "when", "on_error")
 			hint := "the valid keys are " + strings.Join(known, ", ")
 			if suggestion := lang.DidYouMean(a.Key, known); suggestion != "" && !a.Column {
 				hint = suggestion
 			} else if a.Column {
 				hint += ", without backquotes"
 			}
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s has no key %q", head.Positional(0).Value.Text, a.Key).WithHint("%s", hint)
+			s.Diags.AddAtKey(lang.CodeKey, a, "%s has no key %q", head.Positional(0).Value.Text, a.Key).WithHint("%s", hint)
 			continue
 		}
 		out = append(out, a)
@@ -190,7 +192,7 @@ func (s *scenario) reportMissingArg(b *graph.Block, key, example string) {
 	if b.AST.Head.Broken() {
 		return
 	}
-	s.Diags.Add(lang.CodeValue, b.Pos, b.Width(), "step %q requires %s", b.Name, key).WithHint("write %s", example)
+	s.Diags.AddAt(lang.CodeValue, b, "step %q requires %s", b.Name, key).WithHint("write %s", example)
 }
 
 func (s *scenario) markCanReject(b *graph.Block, canReject bool) {
@@ -207,27 +209,18 @@ func plainField(f plan.Field) plan.Field {
 }
 
 func plainFields(sc *graph.Schema) []plan.Field {
-	fields := make([]plan.Field, len(sc.Fields))
-	for i, f := range sc.Fields {
-		fields[i] = plainField(f)
-	}
-	return fields
+	return slicesx.Map(sc.Fields, plainField)
 }
 
 // registerSchema computes the digest of a schema that does not come from a Go type, and records the schema by name.
 func (s *scenario) registerSchema(sc *graph.Schema) *graph.Schema {
-	if s.schemas == nil {
-		s.schemas = map[string]*graph.Schema{}
-	}
-	s.schemas[sc.Name] = sc.WithDigest()
+	mapsx.Set(&s.schemas, sc.Name, sc.WithDigest())
 	return sc
 }
 
 // setLineage records the input fields that an output field is derived from.
 func setLineage(b *graph.Block, field string, from []string) {
-	if b.FromFields == nil {
-		b.FromFields = map[string][]graph.Ref{}
-	}
+	mapsx.Init(&b.FromFields)
 	refs := []graph.Ref{}
 	for _, st := range b.Inputs {
 		for _, f := range from {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/external"
 	"github.com/runink/runink/pipeline/compile/gotypes"
@@ -197,10 +198,7 @@ func (s *scenario) hasTablesOf(p *plan.Plan) bool {
 // readContractFile reads an ODCS file, and records it for declarationsDigest.
 func (s *scenario) readContractFile(file string) ([]byte, error) {
 	data, err := os.ReadFile(s.directories.path(file))
-	if s.contractFiles == nil {
-		s.contractFiles = map[string][]byte{}
-	}
-	s.contractFiles[file] = data
+	mapsx.Set(&s.contractFiles, file, data)
 	return data, err
 }
 

@@ -98,14 +98,14 @@ func (s *scenario) resolveConnector(b *graph.Block, v lang.Value, scheme, locati
 		s.parseURIColumns(b, location, uriError)
 	}
 	if p := b.AST.Mod("parallel"); len(p) > 0 && facts.Alone && !b.Connector.Resume {
-		s.Diags.Add(lang.CodeMisplaced, p[0].Pos, p[0].Width(), "%s:// must be read by a single slice, so that all rows come from the same snapshot", scheme).WithHint("remove @parallel")
+		s.Diags.AddAt(lang.CodeMisplaced, p[0], "%s:// must be read by a single slice, so that all rows come from the same snapshot", scheme).WithHint("remove @parallel")
 	}
 	if facts.Format == "" {
 		s.resolveFormat(b, v, location, uriError)
 		return
 	}
 	if a := b.AST.Head.Arg("format"); a != nil {
-		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "format= is not supported for %s://", scheme).WithHint("remove it")
+		s.Diags.AddAtKey(lang.CodeKey, a, "format= is not supported for %s://", scheme).WithHint("remove it")
 	}
 	b.Format = facts.Format
 	if e.Sink {
@@ -145,9 +145,9 @@ func (s *scenario) parseResume(b *graph.Block, supported bool) {
 	resume, err := strconv.ParseBool(a.Value.Text)
 	switch {
 	case err != nil:
-		s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "resume must be true or false, not %q", a.Value.Text).WithHint("write resume=true")
+		s.Diags.AddAt(lang.CodeValue, a.Value, "resume must be true or false, not %q", a.Value.Text).WithHint("write resume=true")
 	case resume && !supported:
-		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s does not support incremental reads", b.URI).WithHint("remove resume=; files and some external systems are always read in full")
+		s.Diags.AddAtKey(lang.CodeKey, a, "%s does not support incremental reads", b.URI).WithHint("remove resume=; files and some external systems are always read in full")
 	default:
 		b.Connector.Resume = resume
 	}
@@ -163,7 +163,7 @@ func (s *scenario) reportConnectorError(b *graph.Block, err error, uriError func
 	}
 	hint := cmp.Or(e.Hint, "see the connector's documentation")
 	if a := b.AST.Head.Arg(e.Field); e.Field != "" && a != nil {
-		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%v", e.Err).WithHint("%s", hint)
+		s.Diags.AddAtKey(lang.CodeKey, a, "%v", e.Err).WithHint("%s", hint)
 		return
 	}
 	uriError("%v", e.Err).WithHint("%s", hint)

@@ -125,6 +125,6 @@ func (s *scenario) adaptSinkColumns(b *graph.Block) {
 		}
 	}
 	if !reflect.DeepEqual(fields, b.InSchema.Fields) {
-		b.InSchema = s.registerSchema(&graph.Schema{Schema: plan.Schema{Name: b.Name + ".input", Fields: fields}})
+		b.InSchema = s.registerSchema(&graph.Schema{Name: b.Name + ".input", Fields: fields})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
@@ -68,13 +69,8 @@ func (s *scenario) findExampleTable(query *graph.Block, written string, at plan.
 }
 
 func (t *exampleTable) setCell(ex *local.Example, column string, value *string) {
-	if ex.Tables == nil {
-		ex.Tables = map[string]map[string]*string{}
-	}
+	mapsx.Init(&ex.Tables)
 	for _, block := range t.blocks {
-		if ex.Tables[block] == nil {
-			ex.Tables[block] = map[string]*string{}
-		}
-		ex.Tables[block][column] = value
+		mapsx.Inner(ex.Tables, block)[column] = value
 	}
 }

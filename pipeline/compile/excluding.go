@@ -2,11 +2,11 @@ package compile
 
 import (
 	"cmp"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -25,9 +25,9 @@ func (x *expansion) markExcluding(steps []sql.Step) {
 			x.b.Excluding = append(x.b.Excluding, x.s.ByName[step.Name])
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(x.blocks)) {
+	for name, block := range mapsx.Sorted(x.blocks) {
 		if e.tables[strings.ToLower(name)] {
-			x.b.Excluding = append(x.b.Excluding, x.blocks[name])
+			x.b.Excluding = append(x.b.Excluding, block)
 		}
 	}
 	for _, b := range x.s.Blocks {

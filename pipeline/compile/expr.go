@@ -29,7 +29,7 @@ func (s *scenario) checkExpr(v lang.Value, in *graph.Schema, stream, want string
 		return nil
 	}
 	if text == "" {
-		s.Diags.Add(lang.CodeExpr, v.Pos, v.Width(), "empty expression").WithHint("write a condition or value that uses the row's fields, such as delay > 15")
+		s.Diags.AddAt(lang.CodeExpr, v, "empty expression").WithHint("write a condition or value that uses the row's fields, such as delay > 15")
 		return nil
 	}
 	if !ok {
@@ -49,7 +49,7 @@ func (s *scenario) checkExpr(v lang.Value, in *graph.Schema, stream, want string
 		e.Field.Type = plan.Widened(e.Field.Type)
 	}
 	if want != "" && e.Field.Type != want {
-		s.Diags.Add(lang.CodeExpr, v.At(0), len(v.Text), "expression is %s, but must be %s", rule.Article(e.Field.Type), rule.Article(want)).
+		s.Diags.AddAtText(lang.CodeExpr, v, "expression is %s, but must be %s", rule.Article(e.Field.Type), rule.Article(want)).
 			WithHint("add a comparison, for example %s > 0", text)
 		return nil
 	}

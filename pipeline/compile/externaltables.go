@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
@@ -24,8 +25,8 @@ func (x *expansion) externalTable(name string, d *table.Definition, at int) (*lo
 	}
 	x.s.useInspection(d)
 	var options []sql.Arg
-	for _, key := range slices.Sorted(maps.Keys(d.Options)) {
-		options = append(options, sql.Arg{Key: key, Value: d.Options[key]})
+	for key, value := range mapsx.Sorted(d.Options) {
+		options = append(options, sql.Arg{Key: key, Value: value})
 	}
 	return x.Read(d.URI, options, at)
 }
@@ -34,13 +35,13 @@ func (x *expansion) externalTable(name string, d *table.Definition, at int) (*lo
 func (s *scenario) readExternalTable(b *graph.Block, d *table.Definition, at plan.Pos, keys []lang.Arg) {
 	s.useInspection(d)
 	head := &lang.Annotation{Name: b.AST.Head.Name, Pos: b.AST.Head.Pos, Args: append([]lang.Arg{argAt(at, "", d.URI)}, keys...)}
-	for _, key := range slices.Sorted(maps.Keys(d.Options)) {
+	for key, value := range mapsx.Sorted(d.Options) {
 		if own := head.Arg(key); own != nil {
 			s.Diags.Add(lang.CodeKey, own.KeyPos, len(key), "external table %s sets %s= itself", b.Defined, key).WithHint("remove it, or name the URI instead of the table")
 		} else if key == secretKey {
-			b.AST.Mods = append(slices.Clip(b.AST.Mods), &lang.Annotation{Name: "secret", Pos: at, Args: []lang.Arg{argAt(at, "", d.Options[key]), argAt(at, "as", "auth")}})
+			b.AST.Mods = append(slices.Clip(b.AST.Mods), &lang.Annotation{Name: "secret", Pos: at, Args: []lang.Arg{argAt(at, "", value), argAt(at, "as", "auth")}})
 		} else {
-			head.Args = append(head.Args, argAt(at, key, d.Options[key]))
+			head.Args = append(head.Args, argAt(at, key, value))
 		}
 	}
 	b.AST.Head = head
@@ -51,10 +52,7 @@ func (s *scenario) useInspection(d *table.Definition) {
 	if text, err := json.Marshal(d.Inspection); d.Inspection == nil || err != nil || json.Unmarshal(text, &own) != nil {
 		return // The table is being defined, so its source is sampled.
 	}
-	if s.inspections == nil {
-		s.inspections = map[string]*table.Inspection{}
-	}
-	s.inspections[own.Source.Arguments] = &own
+	mapsx.Set(&s.inspections, own.Source.Arguments, &own)
 }
 
 // inspectionOf returns nil if a source must be inspected. That includes one with keys that could change its columns.

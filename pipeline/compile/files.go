@@ -35,13 +35,13 @@ func (s *scenario) checkFileConflicts() {
 		v := b.AST.Head.Positional(0).Value
 		if i := slices.IndexFunc(inputFiles, func(r string) bool { return files.PathMatches(r, f) }); i >= 0 {
 			r := sources[i]
-			s.Diags.Add(lang.CodeURI, v.At(0), len(v.Text), "%s %q would overwrite the file that source %q reads", b.Kind, b.Name, r.block.Name).
+			s.Diags.AddAtText(lang.CodeURI, v, "%s %q would overwrite the file that source %q reads", b.Kind, b.Name, r.block.Name).
 				Note("the source is at %s", r.uri.At(0)).
 				WithHint("write to a different file so that the input is preserved for the next run")
 			continue
 		}
 		if w, written := writers[f]; written {
-			s.Diags.Add(lang.CodeURI, v.At(0), len(v.Text), "%s %q writes the same file as %s %q", b.Kind, b.Name, w.block.Kind, w.block.Name).
+			s.Diags.AddAtText(lang.CodeURI, v, "%s %q writes the same file as %s %q", b.Kind, b.Name, w.block.Kind, w.block.Name).
 				Note("the first one is at %s", w.uri.At(0)).
 				WithHint("use a different file for one of them")
 			continue

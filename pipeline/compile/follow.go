@@ -53,7 +53,7 @@ func (s *scenario) parseFollow(b *graph.Block) {
 		return
 	}
 	if a.Value.Text != "true" && a.Value.Text != "false" {
-		s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "follow must be true or false, not %q", a.Value.Text).WithHint("write follow=true")
+		s.Diags.AddAt(lang.CodeValue, a.Value, "follow must be true or false, not %q", a.Value.Text).WithHint("write follow=true")
 	}
 	if isFollowedSource(b.AST) {
 		b.Flow = &plan.Flow{}
@@ -74,7 +74,7 @@ func (s *scenario) applyStreamingFacts(b *graph.Block, facts *connector.Facts) {
 	b.Flow.Polled, b.Connector.Resume = !facts.Streams || facts.Resumes && otherFormat, false
 	if !facts.Streams && !facts.Resumes {
 		a := b.AST.Head.Arg("follow")
-		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "cannot follow %s: its connector cannot detect new data", b.URI).WithHint("remove follow= and run the pipeline on a schedule")
+		s.Diags.AddAtKey(lang.CodeKey, a, "cannot follow %s: its connector cannot detect new data", b.URI).WithHint("remove follow= and run the pipeline on a schedule")
 	}
 }
 
@@ -219,7 +219,7 @@ func (s *scenario) parseSinkFlow(b *graph.Block, f *plan.Flow) {
 	if a := head.Arg("size"); a != nil {
 		var err error
 		if f.RollSize, err = units.ParseSize(a.Value.Text); err != nil {
-			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "size: %v", err).WithHint("write size=128Mi")
+			s.Diags.AddAt(lang.CodeValue, a.Value, "size: %v", err).WithHint("write size=128Mi")
 		}
 	}
 	if a := head.Arg("reread"); a != nil {
@@ -233,7 +233,7 @@ func (s *scenario) parseSinkFlow(b *graph.Block, f *plan.Flow) {
 	if a := head.Arg("delivery"); a != nil {
 		f.AtLeastOnce = a.Value.Text == "at_least_once"
 		if !f.AtLeastOnce && a.Value.Text != "once" {
-			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "delivery must be once or at_least_once, not %q", a.Value.Text).WithHint("write delivery=at_least_once, or omit delivery=")
+			s.Diags.AddAt(lang.CodeValue, a.Value, "delivery must be once or at_least_once, not %q", a.Value.Text).WithHint("write delivery=at_least_once, or omit delivery=")
 		}
 	}
 }

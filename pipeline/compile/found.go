@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/engine/files"
@@ -77,9 +78,7 @@ func (s *scenario) recordInference(b *graph.Block, update func(*plan.InferredSou
 	if s.Stream == nil || !b.IsStreaming() || s.ctx.Value(inferenceLookupKey{}) == nil {
 		return
 	}
-	if s.Stream.InferredSources == nil {
-		s.Stream.InferredSources = map[string]plan.InferredSource{}
-	}
+	mapsx.Init(&s.Stream.InferredSources)
 	inferred := s.Stream.InferredSources[b.Name]
 	inferred.Arguments = argsFingerprint(b)
 	update(&inferred)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/format"
@@ -47,14 +48,14 @@ func (s *scenario) guessesOfSource(b *graph.Block) (g plan.Guesses) {
 	}
 	needsAllColumns := passesOnAllColumns(b, map[*graph.Block]bool{})
 	if needsAllColumns && len(b.UnreadableColumns) > 0 {
-		s.Diags.Add(lang.CodeContract, b.Pos, b.Width(), "source %q cannot read the columns %s, so the output would lack them", b.Name, format.Quote(b.UnreadableColumns)).
+		s.Diags.AddAt(lang.CodeContract, b, "source %q cannot read the columns %s, so the output would lack them", b.Name, format.Quote(b.UnreadableColumns)).
 			WithHint("list the other columns in a select step, a query or a contract")
 	}
 	if b.IsTable {
 		return g
 	}
 	g.NoOtherColumns = needsAllColumns && len(b.DescribedColumns) == 0
-	described, byConnector, byUser := setOf(b.DescribedColumns), setOf(b.DeclaredColumns), declaredTypes(b)
+	described, byConnector, byUser := mapsx.SetOf(b.DescribedColumns), mapsx.SetOf(b.DeclaredColumns), declaredTypes(b)
 	for _, f := range b.OutSchema.Fields {
 		mayGrow := b.Operation != "" && strings.Contains(f.Type, "int") // ALTER TABLE can widen it while the stream runs.
 		if (mayGrow || !byConnector[f.Name]) && !byUser[plan.NormalizeName(f.Name)] {
@@ -65,14 +66,6 @@ func (s *scenario) guessesOfSource(b *graph.Block) (g plan.Guesses) {
 		}
 	}
 	return g
-}
-
-func setOf(names []string) map[string]bool {
-	set := make(map[string]bool, len(names))
-	for _, name := range names {
-		set[name] = true
-	}
-	return set
 }
 
 // declaredTypes returns the normalised names in a source's types=. The source's options cannot tell, because inference

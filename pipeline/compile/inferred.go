@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile/graph"
@@ -118,10 +119,7 @@ func (s *scenario) inferSchema(b *graph.Block) *graph.Schema {
 }
 
 func setSampledShape(b *graph.Block, column, shape string) {
-	if b.SampledShapes == nil {
-		b.SampledShapes = map[string]string{}
-	}
-	b.SampledShapes[column] = shape
+	mapsx.Set(&b.SampledShapes, column, shape)
 }
 
 // withDefaultPartitions returns a source's options, with the default of hive_partitioning= if it has none. A table of a

@@ -3,14 +3,13 @@ package compile
 import (
 	"errors"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/llmhost"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
@@ -114,7 +113,7 @@ func argText(a *lang.Annotation, key string) string {
 }
 
 func (s *scenario) badValue(v lang.Value, format string, args ...any) *lang.Diagnostic {
-	return s.Diags.Add(lang.CodeValue, v.Pos, v.Width(), format, args...)
+	return s.Diags.AddAt(lang.CodeValue, v, format, args...)
 }
 
 // parseColumnList parses a list of column names and checks them against sc. It reports and omits unknown and
@@ -128,11 +127,11 @@ func (s *scenario) parseColumnList(b *graph.Block, sc *graph.Schema, list lang.V
 	for _, v := range list.Elems() {
 		switch {
 		case sc.Field(v.Text) == nil:
-			d := s.Diags.Add(lang.CodeField, v.At(0), max(len(v.Text), 1), "stream %q has no column %q", stream, v.Text)
+			d := s.Diags.AddAtText(lang.CodeField, v, "stream %q has no column %q", stream, v.Text)
 			sc.AddFieldsNote(d)
 			d.WithHint("%s", lang.SuggestName(v.Text, "use one of these columns", sc.Names))
 		case slices.Contains(out, v.Text):
-			s.Diags.Add(lang.CodeDuplicate, v.At(0), len(v.Text), "duplicate column %q", v.Text).WithHint("remove one of them")
+			s.Diags.AddAtText(lang.CodeDuplicate, v, "duplicate column %q", v.Text).WithHint("remove one of them")
 		default:
 			out = append(out, v.Text)
 		}
@@ -140,7 +139,7 @@ func (s *scenario) parseColumnList(b *graph.Block, sc *graph.Schema, list lang.V
 	return out
 }
 
-var providerNamePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`) })
+var providerNamePattern = lazyregexp.New(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
 
 // parseModel parses "provider:model".
 func (s *scenario) parseModel(l *plan.LLM, v lang.Value) {
@@ -203,7 +202,7 @@ func (s *scenario) loadPrompt(l *plan.LLM, v lang.Value, input []string) {
 func (s *scenario) checkPromptTypes(b *graph.Block, input lang.Value) {
 	for _, v := range input.Elems() {
 		if f := b.InSchema.Field(v.Text); f != nil && sql.FieldType(f, b.InputShape).Contains(types.BinaryKind) {
-			s.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "column %q holds binary values, but @llm sends only text to the model, and no images or documents", f.Name).
+			s.Diags.AddAtText(lang.CodeType, v, "column %q holds binary values, but @llm sends only text to the model, and no images or documents", f.Name).
 				WithHint("extract the text first, with decode(…) in a SQL step or with a Python step; to send the hexadecimal digits, derive string(%s)", expr.QuoteColumn(f.Name))
 		}
 	}
@@ -222,7 +221,7 @@ func (s *scenario) checkPromptPII(b *graph.Block, input lang.Value) {
 	}
 	for _, v := range input.Elems() {
 		if f := b.InSchema.Field(v.Text); f != nil && f.PII != "" && !slices.Contains(l.AllowPII, f.Name) {
-			s.Diags.Add(lang.CodePII, v.At(0), len(v.Text), "column %q contains personal data (%s) that this step would send to %s", f.Name, f.PII, l.Provider).
+			s.Diags.AddAtText(lang.CodePII, v, "column %q contains personal data (%s) that this step would send to %s", f.Name, f.PII, l.Provider).
 				WithHint("remove it from input=, or allow it with allow_pii=[%s]", f.Name)
 		}
 	}
@@ -240,8 +239,8 @@ func (s *scenario) buildLLMOutput(b *graph.Block, outputArg lang.Value) {
 	added := slices.Clone(b.AnswerSchema.Fields)
 	confidenceField, confidenceArg := b.AnswerSchema.Field(llm.ConfidenceField), head.Arg("confidence")
 	switch {
-	case confidenceField != nil && !isFloat(confidenceField.Type):
-		s.Diags.Add(lang.CodeType, outputArg.Pos, outputArg.Width(), "field %s of %s must be a float, but is %s", confidenceField.Name, b.AnswerSchema.Name, rule.Article(confidenceField.Type)).
+	case confidenceField != nil && !plan.IsFloat(confidenceField.Type):
+		s.Diags.AddAt(lang.CodeType, outputArg, "field %s of %s must be a float, but is %s", confidenceField.Name, b.AnswerSchema.Name, rule.Article(confidenceField.Type)).
 			WithHint("the model reports its confidence in this field as a number from 0 to 1; change the field's type or rename it")
 		return
 	case confidenceArg != nil:
@@ -257,7 +256,7 @@ func (s *scenario) buildLLMOutput(b *graph.Block, outputArg lang.Value) {
 	}
 	for _, f := range added {
 		if out.Field(f.Name) != nil {
-			s.Diags.Add(lang.CodeDuplicate, outputArg.Pos, outputArg.Width(), "the step adds column %q, which already exists", f.Name).
+			s.Diags.AddAt(lang.CodeDuplicate, outputArg, "the step adds column %q, which already exists", f.Name).
 				WithHint("rename one of them; use confidence=NAME to rename the confidence column")
 			return
 		}

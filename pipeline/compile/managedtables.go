@@ -58,7 +58,7 @@ func (s *scenario) resolveManagedTable(b *graph.Block, location string, uriError
 		switch keys := managedTableKeys(b.Kind); {
 		case a.Key == "":
 		case !slices.Contains(keys, a.Key):
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "the %s of a table has no key %q", b.Kind, a.Key).
+			s.Diags.AddAtKey(lang.CodeKey, &a, "the %s of a table has no key %q", b.Kind, a.Key).
 				WithHint("%s", cmp.Or(lang.DidYouMean(a.Key, keys), "the valid keys are "+lang.JoinNames(keys)))
 			b.BadOptions = true
 		case a.Key == "version":
@@ -81,17 +81,17 @@ func (s *scenario) checkManagedTables() {
 	for _, b := range s.Blocks {
 		name := b.ManagedTable()
 		if name != "" && s.Stream != nil {
-			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "a streaming pipeline cannot use table://").WithHint("use an Iceberg table or a database")
+			s.Diags.AddAt(lang.CodeURI, b, "a streaming pipeline cannot use table://").WithHint("use an Iceberg table or a database")
 		}
 		if b.Kind != plan.KindSink || name == "" {
 			continue
 		}
 		if first := writers[name]; first != nil {
-			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "sink %q writes the same table as sink %q", b.Name, first.Name).
+			s.Diags.AddAt(lang.CodeURI, b, "sink %q writes the same table as sink %q", b.Name, first.Name).
 				Note("the first one is at %s", first.Pos).WithHint("give one sink both streams with from=[a, b]")
 		}
 		if s.schedule != nil && slices.Contains(s.schedule.On, name) {
-			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "each run would start another one, because table %s is also in on=", name).WithHint("remove it from @schedule")
+			s.Diags.AddAt(lang.CodeURI, b, "each run would start another one, because table %s is also in on=", name).WithHint("remove it from @schedule")
 		}
 		writers[name] = b
 	}
@@ -107,13 +107,13 @@ func (s *scenario) managedTableSchema(b *graph.Block, fail func(reason, hint str
 		s.unavailable = true
 		hint := cmp.Or(errs.HintOf(err), "try again")
 		if b.Query != nil {
-			s.Diags.Add(lang.CodeContract, b.Pos, b.Width(), "%v", err).WithHint("%s", hint)
+			s.Diags.AddAt(lang.CodeContract, b, "%v", err).WithHint("%s", hint)
 			return nil
 		}
 		return fail(err.Error(), "%s, or add a contract", hint)
 	}
 	if d := info.Definition; d != nil {
-		s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "%s %s has no stored versions that a source could read", d.Kind(), b.ManagedTable()).
+		s.Diags.AddAt(lang.CodeURI, b, "%s %s has no stored versions that a source could read", d.Kind(), b.ManagedTable()).
 			WithHint("read it without version=")
 		return nil
 	}

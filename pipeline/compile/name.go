@@ -54,7 +54,7 @@ func (s *scenario) statedName(section []*lang.Annotation) *lang.Value {
 func (s *scenario) checkNameIsUnique(all []*scenario) {
 	for _, other := range all {
 		if s.nameAt != nil && other != s && other.name == s.name {
-			s.Diags.Add(lang.CodeDuplicate, s.nameAt.Pos, s.nameAt.Width(), "two scenarios are named %q", s.name).WithHint("put a different @name above each Scenario:")
+			s.Diags.AddAt(lang.CodeDuplicate, s.nameAt, "two scenarios are named %q", s.name).WithHint("put a different @name above each Scenario:")
 			return
 		}
 	}

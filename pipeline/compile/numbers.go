@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
@@ -124,7 +125,7 @@ func (s *scenario) convertRightKeys(join *graph.Block) *graph.Stream {
 // insertConversion converts the columns of st that are listed in types. It inserts a conversion step before reader
 // and returns that step's output. If no column needs converting, it returns st.
 func (s *scenario) insertConversion(st *graph.Stream, reader *graph.Block, types []plan.Field, orNull bool) *graph.Stream {
-	types = slices.DeleteFunc(slices.Clone(types), func(f plan.Field) bool {
+	types = slicesx.Without(types, func(f plan.Field) bool {
 		current := st.Schema.Field(f.Name)
 		return current == nil || current.Type == f.Type || !plan.IsNumber(current.Type)
 	})

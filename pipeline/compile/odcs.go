@@ -31,7 +31,7 @@ func (s *scenario) loadODCS(v lang.Value) *graph.Schema {
 	}
 	data, err := s.readContractFile(file)
 	if err != nil {
-		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s: %v", v.Text, err).WithHint("specify a path relative to the .dsl file, such as contracts/sale.odcs.yaml")
+		s.Diags.AddAt(lang.CodeContract, v, "contract %s: %v", v.Text, err).WithHint("specify a path relative to the .dsl file, such as contracts/sale.odcs.yaml")
 		return nil
 	}
 	sc := &graph.Schema{}
@@ -63,11 +63,11 @@ func (s *scenario) loadODCS(v lang.Value) *graph.Schema {
 		sc.OptionalItems, err = odcs.OptionalItems(data, name)
 	}
 	if err != nil {
-		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s: %v", v.Text, err).WithHint("%s", cmp.Or(errs.HintOf(err), "the contract must conform to Open Data Contract Standard 3.1"))
+		s.Diags.AddAt(lang.CodeContract, v, "contract %s: %v", v.Text, err).WithHint("%s", cmp.Or(errs.HintOf(err), "the contract must conform to Open Data Contract Standard 3.1"))
 		return nil
 	}
 	for _, cause := range unenforced {
-		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s has a rule that cannot be enforced: %v", v.Text, cause).WithHint("remove the rule; " + memberRulesHint)
+		s.Diags.AddAt(lang.CodeContract, v, "contract %s has a rule that cannot be enforced: %v", v.Text, cause).WithHint("remove the rule; " + memberRulesHint)
 	}
 	return s.registerSchema(sc)
 }
@@ -84,7 +84,7 @@ func (s *scenario) addMemberRules(b *graph.Block, v lang.Value) {
 		err = odcs.ApplyPrecisions(schema.Fields, data, name)
 	}
 	if err != nil {
-		s.Diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s: %v", v.Text, err).WithHint(memberRulesHint)
+		s.Diags.AddAt(lang.CodeContract, v, "contract %s: %v", v.Text, err).WithHint(memberRulesHint)
 	} else if !reflect.DeepEqual(schema.Fields, b.AnswerSchema.Fields) {
 		schema.Name = b.Name + ".answer" // Other blocks may use the same contract.
 		b.AnswerSchema = schema.WithDigest()

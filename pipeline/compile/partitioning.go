@@ -9,16 +9,18 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/operator"
 )
 
 // parsePartitioned parses @partitioned, and declares the parameters that it implies.
 func (s *scenario) parsePartitioned(a *lang.Annotation) {
 	if s.partitioned != nil {
-		s.Diags.Add(lang.CodeArgs, a.Pos, a.Width(), "pipeline has more than one @partitioned annotation").WithHint("remove one of them")
+		s.Diags.AddAt(lang.CodeArgs, a, "pipeline has more than one @partitioned annotation").WithHint("remove one of them")
 		return
 	}
 	s.partitioned, s.partitionedAt = &plan.Partitioning{}, a
@@ -41,7 +43,7 @@ func (s *scenario) parsePartitioned(a *lang.Annotation) {
 func (s *scenario) parseIntervals(a *lang.Annotation, p *plan.Partitioning) {
 	by, since, zone := a.Arg("by"), a.Arg("since"), a.Arg("zone")
 	if by == nil || since == nil {
-		s.Diags.Add(lang.CodeArgs, a.Pos, a.Width(), "@partitioned requires by= and since=").WithHint(`write @partitioned(by=day, since="2026-03-01")`)
+		s.Diags.AddAt(lang.CodeArgs, a, "@partitioned requires by= and since=").WithHint(`write @partitioned(by=day, since="2026-03-01")`)
 		return
 	}
 	if p.By = by.Value.Text; !slices.Contains(plan.PartitionUnits, p.By) {
@@ -74,10 +76,10 @@ func (s *scenario) checkPartitioning() {
 		return
 	}
 	if s.Stream != nil {
-		s.Diags.Add(lang.CodeMisplaced, a.Pos, a.Width(), "a streaming pipeline cannot have @partitioned").WithHint("remove it, and use @window")
+		s.Diags.AddAt(lang.CodeMisplaced, a, "a streaming pipeline cannot have @partitioned").WithHint("remove it, and use @window")
 	}
 	if lookback := a.Arg("lookback"); lookback != nil && (s.schedule == nil || s.schedule.Times == "") {
-		s.Diags.Add(lang.CodeKey, lookback.KeyPos, len(lookback.Key), "lookback= applies only to scheduled times").WithHint(`remove it, or add @schedule("0 2 * * *")`)
+		s.Diags.AddAtKey(lang.CodeKey, lookback, "lookback= applies only to scheduled times").WithHint(`remove it, or add @schedule("0 2 * * *")`)
 	}
 	for _, key := range []string{"missed", "overlap"} {
 		if s.scheduleAt != nil && s.scheduleAt.Arg(key) != nil {
@@ -86,11 +88,11 @@ func (s *scenario) checkPartitioning() {
 	}
 	for _, b := range s.Blocks {
 		if b.Connector != nil && b.Connector.Resume {
-			s.Diags.Add(lang.CodeKey, b.Pos, b.Width(), "resume=true would give the rows of all partitions to the first that runs").
+			s.Diags.AddAt(lang.CodeKey, b, "resume=true would give the rows of all partitions to the first that runs").
 				WithHint("remove it, and filter by ${start} and ${end}")
 		}
 		if b.Kind == plan.KindSink && (b.ManagedTable() != "" || b.TakesTimeRanges) && b.AST.Head.Arg("mode") == nil {
-			s.Diags.Add(lang.CodeKey, b.Pos, b.Width(), "sink %q needs mode=, because a partition can run more than once", b.Name).
+			s.Diags.AddAt(lang.CodeKey, b, "sink %q needs mode=, because a partition can run more than once", b.Name).
 				WithHint("add mode=overwrite and time=COLUMN to replace only the rows of the partition")
 		}
 		if b.Step != nil && b.InSchema != nil && s.partitioned.Zone != "" {
@@ -119,7 +121,7 @@ func (s *scenario) checkClock(b *graph.Block, n *expr.Node) {
 		return
 	}
 	report := func(holds, right string) *lang.Diagnostic {
-		return s.Diags.Add(lang.CodeType, b.Pos, b.Width(), "column %q holds %s, so comparing it with ${%s} shifts the partition by the offset of %s", name, holds, param, s.partitioned.Zone).
+		return s.Diags.AddAt(lang.CodeType, b, "column %q holds %s, so comparing it with ${%s} shifts the partition by the offset of %s", name, holds, param, s.partitioned.Zone).
 			WithHint("compare it with ${%s}", right)
 	}
 	switch isLocal := param != bound; {
@@ -143,7 +145,7 @@ func (s *scenario) parseOverwrite(b *graph.Block) {
 	}
 	switch {
 	case !overwrites && column != nil:
-		s.Diags.Add(lang.CodeKey, column.KeyPos, len(column.Key), "time= requires mode=overwrite").WithHint("set mode=overwrite, or remove time=")
+		s.Diags.AddAtKey(lang.CodeKey, column, "time= requires mode=overwrite").WithHint("set mode=overwrite, or remove time=")
 	case !overwrites:
 	case s.partitioned == nil:
 		s.badValue(mode.Value, "mode=overwrite replaces one partition, but the pipeline has none").
@@ -158,14 +160,14 @@ func (s *scenario) parseOverwrite(b *graph.Block) {
 func (s *scenario) setOverwrittenRange(b *graph.Block, name lang.Value) {
 	switch f := b.InSchema.Field(name.Text); {
 	case f == nil:
-		s.Diags.Add(lang.CodeField, name.Pos, name.Width(), "the rows have no column %q", name.Text).
+		s.Diags.AddAt(lang.CodeField, name, "the rows have no column %q", name.Text).
 			WithHint("%s", lang.SuggestName(name.Text, "name a column of dates or timestamps", b.InSchema.Names))
 	case f.Type != "time":
-		s.Diags.Add(lang.CodeType, name.Pos, name.Width(), "column %q holds neither dates nor timestamps", f.Name).WithHint("cast it before the sink")
+		s.Diags.AddAt(lang.CodeType, name, "column %q holds neither dates nor timestamps", f.Name).WithHint("cast it before the sink")
 	case f.IsDateOnly() && s.partitioned.By == plan.ByHour:
-		s.Diags.Add(lang.CodeType, name.Pos, name.Width(), "column %q holds dates, which cannot be divided into hours", f.Name).WithHint("name a column of timestamps")
+		s.Diags.AddAt(lang.CodeType, name, "column %q holds dates, which cannot be divided into hours", f.Name).WithHint("name a column of timestamps")
 	case f.PII != "":
-		s.Diags.Add(lang.CodeType, name.Pos, name.Width(), "column %q is personal data, so a mask could move rows out of their partition", f.Name).WithHint("name another column")
+		s.Diags.AddAt(lang.CodeType, name, "column %q is personal data, so a mask could move rows out of their partition", f.Name).WithHint("name another column")
 	default:
 		b.Range = plan.PartitionRange(f)
 	}
@@ -230,7 +232,7 @@ func onlyFilterOf(p *plan.Plan, source *plan.Block) (filter *plan.Block) {
 // rangeIn returns the first column that a condition limits from both sides by parameters of the partition.
 func rangeIn(condition *expr.Node) *plan.TimeRange {
 	var ranges []*plan.TimeRange
-	for _, n := range conjuncts(condition) {
+	for _, n := range operator.Conjuncts(condition) {
 		op, column, param := comparisonIn(n)
 		if !slices.Contains(plan.PartitionParams[1:], param) {
 			continue
@@ -246,17 +248,7 @@ func rangeIn(condition *expr.Node) *plan.TimeRange {
 			ranges[i].From = param
 		}
 	}
-	if i := slices.IndexFunc(ranges, func(r *plan.TimeRange) bool { return r.From != "" && r.To != "" }); i >= 0 {
-		return ranges[i]
-	}
-	return nil
-}
-
-func conjuncts(n *expr.Node) []*expr.Node {
-	if n.Op == expr.OpAnd {
-		return append(conjuncts(n.Args[0]), conjuncts(n.Args[1])...)
-	}
-	return []*expr.Node{n}
+	return slicesx.First(ranges, func(r *plan.TimeRange) bool { return r.From != "" && r.To != "" })
 }
 
 var mirrored = strings.NewReplacer("<", ">", ">", "<")

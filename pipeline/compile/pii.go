@@ -93,7 +93,7 @@ func (s *scenario) warnOfUnknownOrigin(unknownOrigin map[plan.ColumnRef]bool) {
 		}
 		names := slices.DeleteFunc(b.OutSchema.Names(), func(name string) bool { return !unknownOrigin[plan.ColumnRef{Block: b.Name, Field: name}] })
 		if len(names) > 0 {
-			s.Diags.Add(lang.CodePII, b.Pos, b.Width(), "step %q reads personal data, and the compiler cannot determine the origin of these columns: %s", b.Name, lang.JoinNames(names)).Warn().
+			s.Diags.AddAt(lang.CodePII, b, "step %q reads personal data, and the compiler cannot determine the origin of these columns: %s", b.Name, lang.JoinNames(names)).Warn().
 				Note("they are masked for viewers, but sinks write them unmasked").
 				WithHint(`tag their Go fields as personal data, such as pii:"email", or with pii:"none"`)
 		}
@@ -126,11 +126,11 @@ func (s *scenario) parseMask(b *graph.Block) {
 		s.badValue(a.Value, "mask must be true or false, not %q", a.Value.Text).WithHint("write mask=true; the contract defines how each column is masked")
 		return
 	case !slices.ContainsFunc(b.InSchema.Fields, isPII):
-		s.Diags.Add(lang.CodePII, a.KeyPos, len(a.Key), "sink %q has no PII columns to mask", b.Name).Warn().
+		s.Diags.AddAtKey(lang.CodePII, a, "sink %q has no PII columns to mask", b.Name).Warn().
 			WithHint("the pipeline runs only in a cluster whose catalog marks one of the columns; otherwise mark them in their contract, or remove mask=")
 	}
 	b.Mask = true
 	if err := plan.CheckMask(b.InSchema.Fields); err != nil {
-		s.Diags.Add(lang.CodePII, a.KeyPos, len(a.Key), "%v", err).WithHint("%s", plan.MaskHint)
+		s.Diags.AddAtKey(lang.CodePII, a, "%v", err).WithHint("%s", plan.MaskHint)
 	}
 }

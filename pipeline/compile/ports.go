@@ -21,16 +21,16 @@ func (s *scenario) portStream(owner *graph.Block, port string, reader *graph.Blo
 	}
 	if port == "unmatched" && !owner.HasPort(port) {
 		if owner.IsIncremental() {
-			s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "step %q has no unmatched rows, because a match may still arrive", owner.Name).WithHint("add a join with kind=anti")
+			s.Diags.AddAtText(lang.CodeStream, v, "step %q has no unmatched rows, because a match may still arrive", owner.Name).WithHint("add a join with kind=anti")
 		} else if owner.OutSchema != nil { // otherwise an error was already reported for the block
-			s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "%s %q is not an inner join, so it has no unmatched rows", owner.Kind, owner.Name).
+			s.Diags.AddAtText(lang.CodeStream, v, "%s %q is not an inner join, so it has no unmatched rows", owner.Kind, owner.Name).
 				WithHint("refer to a join without kind=, or read %q directly", owner.Name)
 		}
 		return nil
 	}
 	if port == "late" && !owner.HasPort(port) {
 		if owner.OutSchema != nil {
-			s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "%s %q has no port named late", owner.Kind, owner.Name).
+			s.Diags.AddAtText(lang.CodeStream, v, "%s %q has no port named late", owner.Kind, owner.Name).
 				WithHint("refer to an aggregate, top or distinct step with @window(time=…); a join sends its late rows to %q", owner.Name+".rejected")
 		}
 		return nil
@@ -63,7 +63,7 @@ func (s *scenario) portStream(owner *graph.Block, port string, reader *graph.Blo
 // queryPortStream is portStream for a SQL step, whose rejected port unites those of all its parts.
 func (s *scenario) queryPortStream(query *graph.Block, port string, reader *graph.Block, v lang.Value) *graph.Stream {
 	if port != "rejected" {
-		s.Diags.Add(lang.CodeStream, v.At(0), len(v.Text), "a SQL step has no port named %s", port).WithHint("use NOT EXISTS to find unmatched rows, and a @dlq to keep late rows")
+		s.Diags.AddAtText(lang.CodeStream, v, "a SQL step has no port named %s", port).WithHint("use NOT EXISTS to find unmatched rows, and a @dlq to keep late rows")
 		return nil
 	}
 	if existing := s.PortStep(query, port); existing != nil {
@@ -88,7 +88,7 @@ func (s *scenario) queryPortStream(query *graph.Block, port string, reader *grap
 // the original row are derived from every input column of the owner.
 func initRejectedPort(b *graph.Block, owner *graph.Block) {
 	b.Prose = "the rows that " + owner.Name + " rejected"
-	b.InSchema = (&graph.Schema{Schema: plan.Schema{Name: b.Name + ".rows", Fields: plan.RejectedFields()}}).WithDigest()
+	b.InSchema = (&graph.Schema{Name: b.Name + ".rows", Fields: plan.RejectedFields()}).WithDigest()
 	inputs := owner.Upstream()
 	if owner.Kind == plan.KindSource && owner.OutSchema != nil {
 		inputs = []*graph.Stream{owner.Output}

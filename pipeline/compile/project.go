@@ -169,7 +169,7 @@ func (s *scenario) applyTarget() {
 	}
 	for _, a := range slices.Concat(s.file.Feature.Defaults, s.ast.Defaults) {
 		if arg := a.Positional(0); a.Name == "herd" && arg != nil && arg.Value.Text != target.Herd {
-			s.Diags.Add(lang.CodeProject, arg.Value.Pos, arg.Value.Width(), "the pipeline names herd %s, but target %s runs in herd %s", arg.Value.Text, target.Name, target.Herd).
+			s.Diags.AddAt(lang.CodeProject, arg.Value, "the pipeline names herd %s, but target %s runs in herd %s", arg.Value.Text, target.Name, target.Herd).
 				WithHint("remove @herd; the target chooses the herd")
 		}
 	}
@@ -207,7 +207,7 @@ func (m Member) Outlines(dir, name string, src []byte) (all []Outline) {
 	r.File = lang.Parse(name, src, r.Diags)
 	m.variables().expandFile(r.File)
 	for _, sc := range r.File.Scenarios {
-		s := &scenario{Graph: graph.New(r.Diags), dir: dir, file: r.File, ast: sc, options: options{member: &m}}
+		s := &scenario{Graph: graph.New(r.Diags), dir: dir, file: r.File, ast: sc, member: &m}
 		s.parseName()
 		o := Outline{Name: s.name, Pos: headerPos(r.File, sc)}
 		if s.nameAt != nil {

@@ -53,7 +53,7 @@ func (s *scenario) compileQualityRules() {
 	for _, b := range slices.Clone(s.Blocks) {
 		for _, a := range slices.Concat(b.ContractRules, b.AST.Mod("quality")) {
 			if b.Output == nil {
-				s.Diags.Add(lang.CodeMisplaced, a.Pos, a.Width(), "@quality is not allowed on a @%s", b.Kind).WithHint("move it to the source or step whose rows it should check")
+				s.Diags.AddAt(lang.CodeMisplaced, a, "@quality is not allowed on a @%s", b.Kind).WithHint("move it to the source or step whose rows it should check")
 			} else if b.OutSchema != nil && a.Positional(0) != nil && !a.Broken() {
 				s.compileQualityRule(b, a)
 			}
@@ -79,7 +79,7 @@ func (s *scenario) compileQualityRule(b *graph.Block, a *lang.Annotation) {
 		// CheckFile has already reported unknown keys in the .dsl file, but not in rules that come from a contract.
 		isMetricKey := slices.ContainsFunc(metrics, func(o metric) bool { return slices.Contains(o.keys, arg.Key) })
 		if arg.Key != "" && !slices.Contains(keys, arg.Key) && (isMetricKey || a.Pos.File != s.file.Name) {
-			s.Diags.Add(lang.CodeKey, arg.KeyPos, len(arg.Key), "metric %s does not accept %s=", m.name, arg.Key).WithHint("the valid keys are %s", strings.Join(keys, ", "))
+			s.Diags.AddAtKey(lang.CodeKey, &arg, "metric %s does not accept %s=", m.name, arg.Key).WithHint("the valid keys are %s", strings.Join(keys, ", "))
 		}
 	}
 	if x := a.Arg("severity"); x != nil {
@@ -106,7 +106,7 @@ func (s *scenario) nameRule(r *pendingRule) {
 		if plan.CheckName(strings.ReplaceAll(r.Name, "/", " ")) != nil {
 			s.badValue(a.Value, "invalid rule name %q", r.Name).WithHint("write a few words on one line")
 		} else if taken(r.Name) {
-			s.Diags.Add(lang.CodeDuplicate, a.Value.Pos, a.Value.Width(), "two rules of %s are named %q", r.block.Name, r.Name).WithHint("rename one of them")
+			s.Diags.AddAt(lang.CodeDuplicate, a.Value, "two rules of %s are named %q", r.block.Name, r.Name).WithHint("rename one of them")
 		}
 		return
 	}
@@ -153,7 +153,7 @@ func (s *scenario) parseRuleOperator(r *pendingRule) {
 			r.Operator, r.Limits = plan.MustBeBetween, nil // in ODCS, mustBeGreaterThan together with mustBeLessThan means mustBeBetween
 			s.parseRuleLimits(r, lang.Value{Kind: lang.ValueList, List: []lang.Value{low, high}, Pos: a.KeyPos})
 		case r.Operator != "":
-			s.Diags.Add(lang.CodeArgs, a.KeyPos, len(a.Key), "a rule cannot have both %s and %s", r.Operator, a.Key).WithHint("write mustBeBetween=[LOW, HIGH], or use two rules")
+			s.Diags.AddAtKey(lang.CodeArgs, &a, "a rule cannot have both %s and %s", r.Operator, a.Key).WithHint("write mustBeBetween=[LOW, HIGH], or use two rules")
 		default:
 			r.Operator = a.Key
 			s.parseRuleLimits(r, a.Value)

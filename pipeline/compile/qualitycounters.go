@@ -88,7 +88,7 @@ func (s *scenario) parseReferenceTimes(r *pendingRule, c *graph.Block) {
 
 func (s *scenario) checkKeyTypes(r *pendingRule, sc *graph.Schema, columns []string) bool {
 	for _, name := range columns {
-		if f := sc.Field(name); isFloat(f.Type) {
+		if f := sc.Field(name); plan.IsFloat(f.Type) {
 			s.Diags.Add(lang.CodeType, r.Pos, r.ast.Width(), "column %q is %s, and floats cannot be used as keys", name, rule.Article(f.Type)).
 				WithHint("floats that print the same can still differ; derive an integer or text column first")
 			return false

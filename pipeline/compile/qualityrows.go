@@ -16,9 +16,6 @@ import (
 // The rules in this file evaluate each row independently. All of them except freshness compile to a condition, which
 // the engine evaluates like any other expression.
 
-// quoteColumn quotes a column name for use in an expression.
-func quoteColumn(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
-
 // setRuleCondition sets the rule's condition to the conjunction of parts.
 func (s *scenario) setRuleCondition(r *pendingRule, f *plan.Field, nullPasses bool, parts ...string) {
 	if len(parts) == 0 {
@@ -26,7 +23,7 @@ func (s *scenario) setRuleCondition(r *pendingRule, f *plan.Field, nullPasses bo
 	}
 	r.Condition = strings.Join(parts, " and ")
 	if f.Nullable && nullPasses {
-		r.Condition = quoteColumn(f.Name) + " == nil or (" + r.Condition + ")"
+		r.Condition = expr.QuoteColumn(f.Name) + " == nil or (" + r.Condition + ")"
 	}
 	if _, err := expr.Parse(r.Condition, r.block.OutSchema.Fields, nil); err != nil {
 		s.Diags.Add(lang.CodeType, r.Pos, r.ast.Width(), "%s cannot be applied to column %q, which is %s", r.Metric, f.Name, rule.Article(f.Type)).
@@ -93,7 +90,7 @@ func (s *scenario) inListCondition(r *pendingRule, f *plan.Field, a *lang.Arg) s
 
 // ruleComparison returns a condition that compares a column by its type. rest is the text after the column.
 func (s *scenario) ruleComparison(r *pendingRule, f *plan.Field, at lang.Value, rest string) string {
-	at.Text = quoteColumn(f.Name) + rest
+	at.Text = expr.QuoteColumn(f.Name) + rest
 	return s.comparingByValue(at, r.block, r.block.OutSchema).Text
 }
 
@@ -101,7 +98,7 @@ func notNullCondition(f *plan.Field) []string {
 	if !f.Nullable {
 		return nil
 	}
-	return []string{quoteColumn(f.Name) + " != nil"}
+	return []string{expr.QuoteColumn(f.Name) + " != nil"}
 }
 
 func (s *scenario) compileNullValues(r *pendingRule) {
@@ -117,7 +114,7 @@ func (s *scenario) compileMissingValues(r *pendingRule) {
 	}
 	parts := notNullCondition(f)
 	if a := r.ast.Arg("missingValues"); a == nil && f.Type == "string" {
-		parts = append(parts, quoteColumn(f.Name)+` != ""`)
+		parts = append(parts, expr.QuoteColumn(f.Name)+` != ""`)
 	} else if a != nil && len(a.Value.Elems()) > 0 {
 		if test := s.inListCondition(r, f, a); test != "" {
 			parts = append(parts, "not ("+test+")")
@@ -148,7 +145,7 @@ func (s *scenario) compileInvalidValues(r *pendingRule) {
 			return
 		}
 		r.recordKey(pattern.Key, pattern.Value.Text)
-		parts = append(parts, quoteColumn(f.Name)+" matches "+strconv.Quote(pattern.Value.Text))
+		parts = append(parts, expr.QuoteColumn(f.Name)+" matches "+strconv.Quote(pattern.Value.Text))
 	}
 	s.setRuleCondition(r, f, true, parts...)
 }
@@ -184,7 +181,7 @@ func (s *scenario) compileExpressionRule(r *pendingRule) {
 func (s *scenario) compileFreshness(r *pendingRule) {
 	if f := s.ruleColumn(r); f != nil && f.Type != "time" {
 		v := r.ast.Arg("column").Value
-		s.Diags.Add(lang.CodeType, v.Pos, v.Width(), "freshness requires a time column, but %q is %s", f.Name, rule.Article(f.Type)).
+		s.Diags.AddAt(lang.CodeType, v, "freshness requires a time column, but %q is %s", f.Name, rule.Article(f.Type)).
 			WithHint("change the column's type in its contract, or convert it with a cast step")
 	}
 }

@@ -21,7 +21,7 @@ func (s *scenario) compileSQLRule(r *pendingRule) {
 		r.recordKey(holds.Key, holds.Value.Text)
 		s.compileSQLCondition(r, holds.Value)
 	case s.Stream != nil:
-		s.Diags.Add(lang.CodeStreaming, query.KeyPos, len(query.Key), "a rule in a streaming pipeline cannot have a query").WithHint("check each row with holds=")
+		s.Diags.AddAtKey(lang.CodeStreaming, query, "a rule in a streaming pipeline cannot have a query").WithHint("check each row with holds=")
 	default:
 		r.recordKey(query.Key, query.Value.Text)
 		s.compileRuleQuery(r, query.Value)

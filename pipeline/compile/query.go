@@ -10,7 +10,9 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
@@ -30,8 +32,6 @@ type Query struct {
 	TableNames       []string
 	Sink, SinkFormat string            // SinkFormat may be empty
 	SinkKeys         map[string]string // further keys of @sink, and "secret" as in read
-	// IsPreview means that the result is only printed, so no reader depends on its types.
-	IsPreview bool
 	// Params declares the parameters. Only Pipeline uses their defaults, so a run must provide every value.
 	Params []plan.Param
 	// Constants replaces those Params that have one of the sql.ConstantTypes, by name.
@@ -106,8 +106,8 @@ func (q *Query) settings() []byte {
 		src = fmt.Appendf(src, "@dialect(%s)\n", q.Dialect)
 	}
 	var keys []string
-	for _, key := range slices.Sorted(maps.Keys(q.Partitioned)) {
-		keys = append(keys, key+"="+lang.Quote(q.Partitioned[key]))
+	for key, value := range mapsx.Sorted(q.Partitioned) {
+		keys = append(keys, key+"="+lang.Quote(value))
 	}
 	if keys != nil {
 		src = fmt.Appendf(src, "@partitioned(%s)\n", strings.Join(keys, ", "))
@@ -133,8 +133,8 @@ func (q *Query) sink(name string) string {
 	if q.SinkFormat != "" {
 		keys = ", format=" + lang.Quote(q.SinkFormat)
 	}
-	for _, key := range slices.Sorted(maps.Keys(q.SinkKeys)) {
-		if value := q.SinkKeys[key]; key == secretKey {
+	for key, value := range mapsx.Sorted(q.SinkKeys) {
+		if key == secretKey {
 			secret = fmt.Sprintf(` @secret(%s, as="auth")`, lang.Quote(value))
 		} else {
 			keys += ", " + key + "=" + sinkValue(value)
@@ -222,11 +222,8 @@ func sourceKeys(compiled *plan.Plan, uri string) string {
 		if b.FileOptions().Partitions {
 			partitions = ", hive_partitioning=true"
 		}
-		var names []string
-		for _, name := range b.FileOptions().Bytes {
-			names = append(names, lang.Quote(name))
-		}
-		if names != nil && b.Format == "parquet" {
+		names := slicesx.Map(b.FileOptions().Bytes, lang.Quote)
+		if len(names) > 0 && b.Format == "parquet" {
 			binary = ", bytes=[" + strings.Join(names, ", ") + "]"
 		}
 	}

@@ -42,7 +42,7 @@ func (s *scenario) parseReadOptions(b *graph.Block) {
 	for i := range b.AST.Head.Args {
 		a := &b.AST.Head.Args[i]
 		reportInvalid := func(hint string, args ...any) {
-			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "invalid value %s=%q for a source", a.Key, a.Value.Text).WithHint(hint, args...)
+			s.Diags.AddAt(lang.CodeValue, a.Value, "invalid value %s=%q for a source", a.Key, a.Value.Text).WithHint(hint, args...)
 		}
 		text := a.Value.Text
 		csvOnly := func() {
@@ -51,11 +51,11 @@ func (s *scenario) parseReadOptions(b *graph.Block) {
 			}
 		}
 		if f := formats.Find(b.Format); (a.Key == "encoding" || a.Key == "compression" || a.Key == "member" && b.Connector == nil && (b.Format != "xlsx" || !formats.IsPacked(b.URI))) && f != nil && (f.Columns != nil || f.Name == "xlsx") {
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= applies only to text files, but %q has format %s", a.Key, b.URI, b.Format).WithHint("remove it")
+			s.Diags.AddAtKey(lang.CodeKey, a, "%s= applies only to text files, but %q has format %s", a.Key, b.URI, b.Format).WithHint("remove it")
 		}
 		if keyFormat, ok := formatKeys[a.Key]; ok && keyFormat != b.Format {
 			if b.Connector == nil && b.Format != "" {
-				s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= applies only to format %s, but %q has format %s", a.Key, keyFormat, b.URI, b.Format).WithHint("remove it")
+				s.Diags.AddAtKey(lang.CodeKey, a, "%s= applies only to format %s, but %q has format %s", a.Key, keyFormat, b.URI, b.Format).WithHint("remove it")
 			}
 			continue
 		}
@@ -146,7 +146,7 @@ func (s *scenario) parseReadOptions(b *graph.Block) {
 	s.parseTableOptions(b, &r)
 	decimal := cmp.Or(r.Decimal, ".")
 	if r.Thousands == decimal {
-		s.Diags.Add(lang.CodeValue, b.Pos, b.Width(), "source %q uses %q as both the decimal separator and the thousands separator", b.Name, decimal).
+		s.Diags.AddAt(lang.CodeValue, b, "source %q uses %q as both the decimal separator and the thousands separator", b.Name, decimal).
 			WithHint(`specify both: decimal="," thousands="."`)
 	}
 	if f := formats.Find(b.Format); f != nil && f.Converted {

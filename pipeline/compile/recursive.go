@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator/recursive"
@@ -63,7 +64,7 @@ func (s *scenario) connectBoundary(b *graph.Block, step *plan.Step, in *graph.St
 	b.AST.Head.Args[0].Value.Text = string(step.Kind)
 	b.Inputs, b.InSchema = []*graph.Stream{in}, in.Schema
 	in.Readers = append(in.Readers, b)
-	b.OutSchema = s.registerSchema(&graph.Schema{Schema: plan.Schema{Name: b.Name, Fields: fields}})
+	b.OutSchema = s.registerSchema(&graph.Schema{Name: b.Name, Fields: fields})
 	b.Output = &graph.Stream{Block: b, Schema: b.OutSchema}
 	for _, f := range fields {
 		setLineage(b, f.Name, []string{f.Name})
@@ -83,7 +84,7 @@ func (s *scenario) loopBetween(start, end *graph.Block) []*graph.Block {
 			inside[inner] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(s.Blocks), func(b *graph.Block) bool { return !inside[b] })
+	return slicesx.Filter(s.Blocks, func(b *graph.Block) bool { return inside[b] })
 }
 
 // repeatInputs inserts a step wherever a loop needs the rows of another stream in each iteration. A join keeps its right

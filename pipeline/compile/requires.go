@@ -55,7 +55,7 @@ func (s *scenario) parseRequires(r *plan.Requires, a *lang.Annotation) {
 			slices.Sort(r.Labels)
 		}
 		if err != nil {
-			s.Diags.Add(lang.CodePlacement, v.Pos, v.Width(), "%s: %v", arg.Key, err).WithHint("%s", hint)
+			s.Diags.AddAt(lang.CodePlacement, v, "%s: %v", arg.Key, err).WithHint("%s", hint)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func (s *scenario) parseRequires(r *plan.Requires, a *lang.Annotation) {
 func (s *scenario) parseSystem(b *graph.Block, a *lang.Annotation) {
 	applies := func(arg *lang.Arg) bool {
 		if !b.IsExternal() && slices.Contains(b.AST.Mods, a) {
-			s.Diags.Add(lang.CodeMisplaced, arg.KeyPos, len(arg.Key), "%s= applies only to Python steps and exec steps", arg.Key).WithHint("move it to such a step")
+			s.Diags.AddAtKey(lang.CodeMisplaced, arg, "%s= applies only to Python steps and exec steps", arg.Key).WithHint("move it to such a step")
 		}
 		return b.IsExternal()
 	}
@@ -98,7 +98,7 @@ func parseGPUs(text string) (kind string, count int64, err error) {
 func (s *scenario) checkLabel(v lang.Value) bool {
 	key, val, hasValue := strings.Cut(v.Text, "=")
 	if !plan.IsNodeLabel(key) || hasValue && !plan.IsNodeLabel(val) {
-		s.Diags.Add(lang.CodePlacement, v.Pos, v.Width(), "invalid label %q", v.Text).
+		s.Diags.AddAt(lang.CodePlacement, v, "invalid label %q", v.Text).
 			WithHint(`write "key" or "key=value"; each part has up to 63 letters, digits and . _ / -, and starts and ends with a letter or digit`)
 		return false
 	}
@@ -121,7 +121,7 @@ func (s *scenario) parseAffinity(b *graph.Block, a *lang.Annotation) {
 			}
 		case "spread":
 			if v.Text != "node" {
-				s.Diags.Add(lang.CodePlacement, v.Pos, v.Width(), "spread must be node, not %q", v.Text).WithHint(`write spread="node"`)
+				s.Diags.AddAt(lang.CodePlacement, v, "spread must be node, not %q", v.Text).WithHint(`write spread="node"`)
 				continue
 			}
 			b.Affinity.SpreadNode = true
@@ -136,7 +136,7 @@ func (s *scenario) parseAffinity(b *graph.Block, a *lang.Annotation) {
 		}
 	}
 	if b.Affinity.SpreadNode && len(b.Affinity.ColocateWith) > 0 {
-		s.Diags.Add(lang.CodePlacement, a.Pos, a.Width(), `spread="node" and colocate_with are mutually exclusive`).WithHint("remove one of them")
+		s.Diags.AddAt(lang.CodePlacement, a, `spread="node" and colocate_with are mutually exclusive`).WithHint("remove one of them")
 	}
 }
 
@@ -144,7 +144,7 @@ func (s *scenario) parseAffinity(b *graph.Block, a *lang.Annotation) {
 func (s *scenario) parseColocation(b *graph.Block, v lang.Value) string {
 	name, ok := strings.CutPrefix(v.Text, "step:")
 	if !ok {
-		s.Diags.Add(lang.CodePlacement, v.Pos, v.Width(), "invalid block reference %q", v.Text).WithHint(`write "step:%s"`, v.Text)
+		s.Diags.AddAt(lang.CodePlacement, v, "invalid block reference %q", v.Text).WithHint(`write "step:%s"`, v.Text)
 		return ""
 	}
 	if s.declaredNames == nil {
@@ -204,7 +204,7 @@ func parseCPU(s string) (int64, error) {
 
 func (s *scenario) parseHerdName(v lang.Value) string {
 	if graph.Slug(v.Text) != v.Text {
-		s.Diags.Add(lang.CodeValue, v.Pos, v.Width(), "invalid herd name %q", v.Text).
+		s.Diags.AddAt(lang.CodeValue, v, "invalid herd name %q", v.Text).
 			WithHint("use at most 40 lower-case letters, digits and hyphens, such as %q", graph.Slug(v.Text))
 	}
 	return v.Text
@@ -222,7 +222,7 @@ func (s *scenario) checkBlockHerds() {
 			if herd := s.parseHerdName(arg.Value); s.herd == "" {
 				s.herd = herd
 			} else if herd != s.herd {
-				s.Diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "this block specifies herd %q, but the pipeline runs in herd %q", herd, s.herd).
+				s.Diags.AddAt(lang.CodeValue, arg.Value, "this block specifies herd %q, but the pipeline runs in herd %q", herd, s.herd).
 					WithHint("all blocks in a run share one herd's quota, secrets and network; use %q, or move the block to a separate pipeline", s.herd)
 			}
 		}

@@ -162,7 +162,7 @@ func (s *scenario) parseSectionAnnotations() {
 			s.herd = s.parseHerdName(arg.Value)
 		case "nulls":
 			if s.nulls = arg.Value.Text; s.nulls != plan.NullsSQL && s.nulls != "reject" {
-				s.Diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "@nulls must be sql or reject, not %q", s.nulls).
+				s.Diags.AddAt(lang.CodeValue, arg.Value, "@nulls must be sql or reject, not %q", s.nulls).
 					WithHint("remove it for SQL's rules, or write @nulls(reject)")
 			}
 		case "owner":
@@ -182,7 +182,7 @@ func (s *scenario) singleValue(section []*lang.Annotation, name string) (v *lang
 		switch arg := a.Positional(0); {
 		case a.Name != name || arg == nil:
 		case v != nil:
-			s.Diags.Add(lang.CodeArgs, a.Pos, a.Width(), "section has more than one @%s annotation", name).Note("the first one is at %s", v.Pos).WithHint("remove one of them")
+			s.Diags.AddAt(lang.CodeArgs, a, "section has more than one @%s annotation", name).Note("the first one is at %s", v.Pos).WithHint("remove one of them")
 		default:
 			v = &arg.Value
 		}
@@ -193,19 +193,19 @@ func (s *scenario) singleValue(section []*lang.Annotation, name string) (v *lang
 func (s *scenario) parseParam(a *lang.Annotation, name lang.Value) {
 	p := plan.Param{Name: name.Text, Type: "string", Required: true, Pos: a.Pos}
 	if !graph.IsIdent(p.Name) {
-		s.Diags.Add(lang.CodeParam, name.At(0), len(name.Text), "invalid parameter name %q", p.Name).
+		s.Diags.AddAtText(lang.CodeParam, name, "invalid parameter name %q", p.Name).
 			WithHint("use letters, digits and _, and do not start with a digit")
 		return
 	}
 	if old := s.Params.Find(p.Name); old != nil {
-		s.Diags.Add(lang.CodeDuplicate, name.At(0), len(name.Text), "duplicate parameter %q", p.Name).
+		s.Diags.AddAtText(lang.CodeDuplicate, name, "duplicate parameter %q", p.Name).
 			Note("the first one is at %s", old.Pos).WithHint("remove or rename one of them")
 		return
 	}
 	if t := a.Arg("type"); t != nil {
 		p.Type = t.Value.Text
 		if !slices.Contains(rule.ParamTypes, p.Type) {
-			s.Diags.Add(lang.CodeParam, t.Value.Pos, t.Value.Width(), "unknown type %q", p.Type).
+			s.Diags.AddAt(lang.CodeParam, t.Value, "unknown type %q", p.Type).
 				WithHint("%s", cmp.Or(lang.DidYouMean(p.Type, rule.ParamTypes), "the types are "+strings.Join(rule.ParamTypes, ", ")))
 			p.Type = "string"
 		}
@@ -213,7 +213,7 @@ func (s *scenario) parseParam(a *lang.Annotation, name lang.Value) {
 	if d := a.Arg("default"); d != nil {
 		p.Default, p.Required = rule.Normalize(p.Type, d.Value.Text), false
 		if _, err := rule.Param(p.Type, p.Default); err != nil {
-			s.Diags.Add(lang.CodeParam, d.Value.Pos, d.Value.Width(), "invalid default for parameter %q: %q is not %s", p.Name, p.Default, rule.Article(p.Type)).
+			s.Diags.AddAt(lang.CodeParam, d.Value, "invalid default for parameter %q: %q is not %s", p.Name, p.Default, rule.Article(p.Type)).
 				WithHint("write %s, or omit default= to make the parameter required", rule.FormatHint(p.Type, ""))
 		}
 	}
@@ -342,7 +342,7 @@ func (s *scenario) parseURI(b *graph.Block, v lang.Value) {
 	s.Params.Check(s.Diags, v)
 	s.checkReservedURI(b, v)
 	uriError := func(format string, args ...any) *lang.Diagnostic {
-		return s.Diags.Add(lang.CodeURI, v.At(0), max(len(v.Text), 1), format, args...)
+		return s.Diags.AddAtText(lang.CodeURI, v, format, args...)
 	}
 	if v.Text == "-" {
 		s.resolveStdio(b)
@@ -390,7 +390,7 @@ func (s *scenario) resolveStdio(b *graph.Block) {
 			b.Format = t.Format
 			return
 		}
-		s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "cannot determine the format of standard input").WithHint(`specify the format: @source("-", format=csv) or format=jsonl`)
+		s.Diags.AddAt(lang.CodeURI, b, "cannot determine the format of standard input").WithHint(`specify the format: @source("-", format=csv) or format=jsonl`)
 	}
 }
 
@@ -495,13 +495,13 @@ func withoutParams(s string) string {
 func (s *scenario) parseModifiers(b *graph.Block) {
 	for _, name := range []string{"contract", "dlq", "requires", "affinity", "parallel", "annotate", "retry", "window"} {
 		if m := b.AST.Mod(name); len(m) > 1 {
-			s.Diags.Add(lang.CodeArgs, m[1].Pos, m[1].Width(), "block has more than one @%s annotation", name).
+			s.Diags.AddAt(lang.CodeArgs, m[1], "block has more than one @%s annotation", name).
 				Note("the first one is at %s", m[0].Pos).WithHint("remove one of them")
 		}
 	}
 	if b.Kind.Shared() {
 		for _, m := range b.AST.Mod("contract") {
-			s.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@contract is not allowed on a @%s", b.Kind).WithHint("move it to the block whose output it should validate")
+			s.Diags.AddAt(lang.CodeMisplaced, m, "@contract is not allowed on a @%s", b.Kind).WithHint("move it to the block whose output it should validate")
 		}
 	}
 	s.parseOnError(b)
@@ -538,7 +538,7 @@ func (s *scenario) parseOnError(b *graph.Block) {
 		switch v.Text {
 		case "dlq", "fail", "skip":
 		default:
-			s.Diags.Add(lang.CodeValue, v.Pos, v.Width(), "on_error must be dlq, fail or skip, not %q", v.Text).
+			s.Diags.AddAt(lang.CodeValue, v, "on_error must be dlq, fail or skip, not %q", v.Text).
 				WithHint("%s", cmp.Or(lang.DidYouMean(v.Text, []string{"dlq", "fail", "skip"}), "use dlq to keep rejected rows, fail to fail the run, or skip to count and drop them"))
 			continue
 		}

@@ -39,7 +39,7 @@ func (s *scenario) parseSchedule(a *lang.Annotation) {
 		}
 		*k.value = arg.Value.Text
 		if !slices.Contains(k.words, *k.value) {
-			s.Diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "unknown value %q for %s=", *k.value, k.key).
+			s.Diags.AddAt(lang.CodeValue, arg.Value, "unknown value %q for %s=", *k.value, k.key).
 				WithHint("%s", cmp.Or(lang.DidYouMean(*k.value, k.words), "write "+strings.Join(k.words, " or ")))
 		}
 	}

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/logical"
@@ -91,7 +93,7 @@ func (s *scenario) expandQuery(b *graph.Block) {
 	}
 	last := steps[len(steps)-1]
 	b.AST = &lang.Block{Head: x.head("step", last.Kind, last.Args, last.At), Prose: b.Prose}
-	b.AST.Mods = slices.DeleteFunc(slices.Clone(x.written.Mods), func(m *lang.Annotation) bool { return m.Name == "parallel" || m.Name == "window" })
+	b.AST.Mods = slicesx.Without(x.written.Mods, func(m *lang.Annotation) bool { return m.Name == "parallel" || m.Name == "window" })
 	b.AST.Head.Pos, b.Estimate = b.Pos, last.Rows
 	b.SampledShapes = last.SampledShapes
 	s.connectBlock(b, nil, new(int))
@@ -105,14 +107,14 @@ func (x *expansion) checkAnnotations() (ok bool) {
 	ok = !head.Broken()
 	for _, a := range head.Args {
 		if a.Key != "" && (a.Column || !slices.Contains([]string{"name", "file", "tables", "on_error", "ttl", "refresh"}, a.Key)) {
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "a SQL step has no key %q", a.Key).WithHint("the valid keys are name, file, tables, on_error, ttl and refresh; the query names the streams that it reads")
+			s.Diags.AddAtKey(lang.CodeKey, &a, "a SQL step has no key %q", a.Key).WithHint("the valid keys are name, file, tables, on_error, ttl and refresh; the query names the streams that it reads")
 			ok = false
 		}
 	}
 	for _, m := range slices.Concat(x.written.Mod("parallel"), x.written.Mod("window")) {
 		for _, a := range m.Args {
 			if !slices.Contains([]string{"", "max", "lateness", "idle", "ahead", "jump", "zone"}, a.Key) {
-				s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "@%s on a SQL step has no key %q", m.Name, a.Key).WithHint("remove it; the query determines its keys, times and windows, as in tumble(bids, at, INTERVAL '1 hour', early => true)")
+				s.Diags.AddAtKey(lang.CodeKey, &a, "@%s on a SQL step has no key %q", m.Name, a.Key).WithHint("remove it; the query determines its keys, times and windows, as in tumble(bids, at, INTERVAL '1 hour', early => true)")
 				ok = false
 			}
 		}
@@ -126,16 +128,16 @@ func (x *expansion) checkOptionsApply(steps []sql.Step) bool {
 	diags := x.s.Diags
 	changes := slices.ContainsFunc(slices.Collect(maps.Values(x.tables)), func(t *logical.Table) bool { return t.Changes })
 	if ttl := x.written.Head.Arg("ttl"); changes && ttl != nil && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Updates || st.Ordered }) {
-		diags.Add(lang.CodeMisplaced, ttl.KeyPos, len(ttl.Key), "the rows of a changing table do not expire").WithHint("remove ttl=")
+		diags.AddAtKey(lang.CodeMisplaced, ttl, "the rows of a changing table do not expire").WithHint("remove ttl=")
 		return false
 	}
 	// The windows of a changing table have no watermark, but they do use zone=.
 	if m := x.written.Mod("window"); len(m) > 0 && x.s.Stream != nil && !changes && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Window != nil }) {
-		diags.Add(lang.CodeMisplaced, m[0].Pos, m[0].Width(), "the query has no window of time, no lag and no join of two streams").WithHint("remove @window, or read a table with tumble, hop or session")
+		diags.AddAt(lang.CodeMisplaced, m[0], "the query has no window of time, no lag and no join of two streams").WithHint("remove @window, or read a table with tumble, hop or session")
 		return false
 	}
 	if m := x.written.Mod("parallel"); len(m) > 0 && !slices.ContainsFunc(steps, func(st sql.Step) bool { return st.Parallel }) {
-		diags.Add(lang.CodeMisplaced, m[0].Pos, m[0].Width(), "no part of the query can run in parallel").Warn().WithHint("move @parallel to its source")
+		diags.AddAt(lang.CodeMisplaced, m[0], "no part of the query can run in parallel").Warn().WithHint("move @parallel to its source")
 	}
 	return true
 }
@@ -145,7 +147,7 @@ func (x *expansion) load() bool {
 	s, file, doc := x.s, x.written.Head.Arg("file"), x.written.Doc
 	switch {
 	case (file == nil) == (doc == nil):
-		s.Diags.Add(lang.CodeValue, x.b.Pos, x.b.Width(), "a SQL step needs either a doc string or file=").WithHint(`write the query below the step, between two lines of """`)
+		s.Diags.AddAt(lang.CodeValue, x.b, "a SQL step needs either a doc string or file=").WithHint(`write the query below the step, between two lines of """`)
 		return false
 	case doc != nil:
 		x.text, x.start = doc.Text, doc.TextPos
@@ -155,16 +157,13 @@ func (x *expansion) load() bool {
 	default:
 		text, err := readQuery(s.directories.path(file.Value.Text))
 		if err != nil {
-			s.Diags.Add(lang.CodeValue, file.Value.Pos, file.Value.Width(), "cannot read the query: %v", err).WithHint("specify a path relative to the .dsl file")
+			s.Diags.AddAt(lang.CodeValue, file.Value, "cannot read the query: %v", err).WithHint("specify a path relative to the .dsl file")
 			return false
 		}
 		x.text = string(text)
 	}
 	x.text, x.start = lang.DecodeText([]byte(x.text)), plan.Pos{File: s.directories.shown(file.Value.Text), Line: 1, Col: 1}
-	if s.queryFiles == nil {
-		s.queryFiles = map[string][]byte{}
-	}
-	s.queryFiles[x.start.File] = []byte(x.text)
+	mapsx.Set(&s.queryFiles, x.start.File, []byte(x.text))
 	s.Diags.AddSource(x.start.File, []byte(x.text))
 	x.text = s.vars.expand(x.text)
 	return true
@@ -221,7 +220,7 @@ func (x *expansion) addStep(step sql.Step) *graph.Block {
 	}
 	if b.Estimate = step.Rows; step.Series != nil {
 		head.Args[0].Value.Text, b.Step = series.Def.Name, series.Step(step.Series.Rows)
-		b.OutSchema = s.registerSchema(&graph.Schema{Schema: plan.Schema{Name: b.Name, Fields: []plan.Field{{Name: step.Series.Column, Type: "int64"}}}})
+		b.OutSchema = s.registerSchema(&graph.Schema{Name: b.Name, Fields: []plan.Field{{Name: step.Series.Column, Type: "int64"}}})
 		b.InSchema, b.Output = b.OutSchema, &graph.Stream{Block: b, Schema: b.OutSchema}
 		setLineage(b, step.Series.Column, nil)
 		return b

@@ -52,7 +52,7 @@ func (x *expansion) aliasedTable(alias *tableAlias, at int) (*logical.Table, err
 	if t != nil || err != nil {
 		return t, err
 	}
-	x.s.Diags.Add(lang.CodeStream, alias.at.Pos, alias.at.Width(), "unknown stream or table %q", alias.target).
+	x.s.Diags.AddAt(lang.CodeStream, alias.at, "unknown stream or table %q", alias.target).
 		WithHint("%s", lang.SuggestName(alias.target, "name a stream above the step, or a table", x.TableNames))
 	return nil, errReported
 }

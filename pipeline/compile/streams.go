@@ -140,7 +140,7 @@ func (s *scenario) resolveInputs(b *graph.Block, current *graph.Stream, sources 
 			}
 		}
 		if len(from.Value.Elems()) == 0 {
-			s.Diags.Add(lang.CodeStream, from.KeyPos, len(from.Key), "from= requires at least one stream").
+			s.Diags.AddAtKey(lang.CodeStream, from, "from= requires at least one stream").
 				WithHint("specify a stream that is defined above, or remove from=")
 		}
 		return out
@@ -151,7 +151,7 @@ func (s *scenario) resolveInputs(b *graph.Block, current *graph.Stream, sources 
 	if b.IsMalformed() {
 		return nil
 	}
-	d := s.Diags.Add(lang.CodeAmbiguous, b.Pos, b.Width(), "cannot determine the input of %s %q", b.Kind, b.Name)
+	d := s.Diags.AddAt(lang.CodeAmbiguous, b, "cannot determine the input of %s %q", b.Kind, b.Name)
 	if sources == 0 {
 		d.Note("there is no source above it").WithHint("add a @source above it")
 	} else {
@@ -306,7 +306,7 @@ func (s *scenario) parseJoin(b *graph.Block, upstream *graph.Schema, right *grap
 			b.Step.JoinKind = k.Value.Text
 		} else {
 			last := len(kinds) - 1
-			s.Diags.Add(lang.CodeValue, k.Value.At(0), len(k.Value.Text), "kind must be %s or %s, not %q", strings.Join(kinds[:last], ", "), kinds[last], k.Value.Text).
+			s.Diags.AddAtText(lang.CodeValue, k.Value, "kind must be %s or %s, not %q", strings.Join(kinds[:last], ", "), kinds[last], k.Value.Text).
 				WithHint("%s", cmp.Or(lang.DidYouMean(k.Value.Text, kinds), "use one of these; the default is inner"))
 		}
 	}
@@ -316,12 +316,12 @@ func (s *scenario) parseJoin(b *graph.Block, upstream *graph.Schema, right *grap
 	on := head.Arg("on")
 	if b.Step.JoinKind == "cross" {
 		if on != nil {
-			s.Diags.Add(lang.CodeKey, on.KeyPos, len(on.Key), "a cross join pairs all rows, so it cannot have on=").WithHint("remove either on= or kind=cross")
+			s.Diags.AddAtKey(lang.CodeKey, on, "a cross join pairs all rows, so it cannot have on=").WithHint("remove either on= or kind=cross")
 		}
 		return
 	}
 	if on == nil {
-		s.Diags.Add(lang.CodeValue, head.Pos, head.Width(), "join %q requires on=", b.Name).WithHint(`write on="left=right", naming the fields that must be equal`)
+		s.Diags.AddAt(lang.CodeValue, head, "join %q requires on=", b.Name).WithHint(`write on="left=right", naming the fields that must be equal`)
 		return
 	}
 	for _, v := range on.Value.Elems() {
@@ -342,7 +342,7 @@ func (s *scenario) parseJoinKey(b *graph.Block, v lang.Value, upstream *graph.Sc
 		rightName, offset = leftName, 0 // on="id" uses the same name on both sides
 	}
 	if strings.ContainsAny(leftName, "<>!") && upstream != nil && upstream.Field(strings.TrimSpace(leftName)) == nil {
-		s.Diags.Add(lang.CodeValue, v.At(0), len(v.Text), "on= can only name columns that must be equal").
+		s.Diags.AddAtText(lang.CodeValue, v, "on= can only name columns that must be equal").
 			WithHint("put the comparison in where= to get all matches, or in asof= to get the closest one; without equal columns, use kind=cross")
 		return pair, false
 	}
@@ -351,7 +351,7 @@ func (s *scenario) parseJoinKey(b *graph.Block, v lang.Value, upstream *graph.Sc
 	found := lf != nil && rf != nil
 	valid = found && compatible(lf.Type, rf.Type)
 	if found && !valid {
-		s.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "mismatched join key types: %q is %s, but %q is %s", leftName, rule.Article(lf.Type), rightName, rule.Article(rf.Type)).
+		s.Diags.AddAtText(lang.CodeType, v, "mismatched join key types: %q is %s, but %q is %s", leftName, rule.Article(lf.Type), rightName, rule.Article(rf.Type)).
 			WithHint("types are not converted implicitly; use the same type in both contracts, or convert one with a cast step")
 	}
 	return plan.JoinOn{Left: strings.TrimSpace(leftName), Right: strings.TrimSpace(rightName)}, valid
@@ -391,7 +391,7 @@ func (s *scenario) checkFieldsMatch(at lang.Value, step string, want, have *grap
 			continue
 		}
 		if h.Type != f.Type || h.Nullable != f.Nullable || h.NullElements && !plan.IsNumber(h.Type) {
-			d := s.Diags.Add(lang.CodeType, at.At(0), len(at.Text), "step %s requires field %q to be %s, but in stream %q it is %s", step, f.Name, describeType(f), stream, describeType(*h))
+			d := s.Diags.AddAtText(lang.CodeType, at, "step %s requires field %q to be %s, but in stream %q it is %s", step, f.Name, describeType(f), stream, describeType(*h))
 			want.AddFieldsNote(d)
 			have.AddFieldsNote(d)
 			d.WithHint("types are not converted implicitly; use the same type in both contracts, or convert one with a cast step")
@@ -402,7 +402,7 @@ func (s *scenario) checkFieldsMatch(at lang.Value, step string, want, have *grap
 	case 1:
 		s.reportMissingField(at.At(0), len(at.Text), step, missing[0], have, stream)
 	default:
-		d := s.Diags.Add(lang.CodeField, at.At(0), len(at.Text), "step %s requires fields %s, which are not in stream %q", step, strings.Join(missing, ", "), stream)
+		d := s.Diags.AddAtText(lang.CodeField, at, "step %s requires fields %s, which are not in stream %q", step, strings.Join(missing, ", "), stream)
 		want.AddFieldsNote(d)
 		have.AddFieldsNote(d)
 		hint := `check that this is the intended stream; use from="…" to read a different one`
@@ -431,7 +431,7 @@ func (s *scenario) applyOutputContract(b *graph.Block, a *lang.Annotation) {
 	}
 	if c.Digest != b.OutSchema.Digest || len(c.Fields) != len(b.OutSchema.Fields) {
 		if b.OutSchema.GoType != c.GoType {
-			d := s.Diags.Add(lang.CodeType, a.Pos, a.Width(), "step %s produces %s, but its contract is %s", b.Name, b.OutSchema.Name, c.Name)
+			d := s.Diags.AddAt(lang.CodeType, a, "step %s produces %s, but its contract is %s", b.Name, b.OutSchema.Name, c.Name)
 			b.OutSchema.AddFieldsNote(d)
 			c.AddFieldsNote(d)
 			for _, want := range c.Fields {

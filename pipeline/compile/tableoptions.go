@@ -3,11 +3,11 @@ package compile
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/compile/graph"
@@ -85,8 +85,8 @@ var TableOptions = []TableOption{
 		"types", "column types, such as zip=string,price=decimal(2)", `write types=["zip=string", "price=decimal(2)", "day=time 02/01/2006"], using interval or a type name of the cast step`,
 		nil, setTypes, func(o *plan.TableOptions) string {
 			var pairs []string
-			for _, name := range slices.Sorted(maps.Keys(o.Types)) {
-				pairs = append(pairs, name+"="+o.Types[name])
+			for name, typ := range mapsx.Sorted(o.Types) {
+				pairs = append(pairs, name+"="+typ)
 			}
 			return quotedList(pairs)
 		},
@@ -231,14 +231,14 @@ func (s *scenario) parseTableOptions(b *graph.Block, r *plan.ReadOptions) {
 		switch o := tableOptionOf(a.Key); {
 		case o == nil || b.Format == "" || b.Connector != nil && o.isLeftToConnector(b):
 		case !o.appliesTo(b.Format):
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= applies only to the formats %s, but %q has format %s", a.Key, strings.Join(o.Formats, ", "), b.URI, b.Format).WithHint("remove it")
+			s.Diags.AddAtKey(lang.CodeKey, a, "%s= applies only to the formats %s, but %q has format %s", a.Key, strings.Join(o.Formats, ", "), b.URI, b.Format).WithHint("remove it")
 		case a.Key == "types" && b.IsTable:
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "types= is not supported for %s://", plan.Scheme(b.URI)).WithHint("use a cast step")
+			s.Diags.AddAtKey(lang.CodeKey, a, "types= is not supported for %s://", plan.Scheme(b.URI)).WithHint("use a cast step")
 		case !o.Set(&r.TableOptions, a.Value.Strings()):
-			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "invalid value for %s=", a.Key).WithHint("%s", o.Hint)
+			s.Diags.AddAt(lang.CodeValue, a.Value, "invalid value for %s=", a.Key).WithHint("%s", o.Hint)
 			b.BadOptions = true
 		case a.Key == "types" && len(b.AST.Mod("contract")) > 0:
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "types= is not allowed on a source with a contract").WithHint("remove it; the contract already defines the types")
+			s.Diags.AddAtKey(lang.CodeKey, a, "types= is not allowed on a source with a contract").WithHint("remove it; the contract already defines the types")
 		}
 	}
 	reason, hint := CheckTableOptions(r, b.Format)
@@ -246,7 +246,7 @@ func (s *scenario) parseTableOptions(b *graph.Block, r *plan.ReadOptions) {
 		reason, hint = "header_row=, range=, skip_footer= and patterns in member= are not supported with follow=true", "remove either that key or follow=true"
 	}
 	if reason != "" {
-		s.Diags.Add(lang.CodeValue, b.Pos, b.Width(), "source %q: %s", b.Name, reason).WithHint("%s", hint)
+		s.Diags.AddAt(lang.CodeValue, b, "source %q: %s", b.Name, reason).WithHint("%s", hint)
 	}
 }
 

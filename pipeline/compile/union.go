@@ -23,7 +23,7 @@ func (s *scenario) reportStreamMismatch(b *graph.Block, x, y *graph.Stream, diff
 	if len(diff) > 0 {
 		problem = "differ: " + strings.Join(diff, "; ")
 	}
-	d := s.Diags.Add(lang.CodeType, from.KeyPos, len(from.Key), "streams %q and %q %s", x.Block.Name, y.Block.Name, problem)
+	d := s.Diags.AddAtKey(lang.CodeType, from, "streams %q and %q %s", x.Block.Name, y.Block.Name, problem)
 	x.Schema.AddFieldsNote(d)
 	y.Schema.AddFieldsNote(d)
 	return d

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/compile/graph"
@@ -126,7 +127,7 @@ func parseUses(r *Result, loader *gotypes.Loader, member *Member) directories {
 }
 
 func (p *useParser) report(at lang.Value, format string, args ...any) *lang.Diagnostic {
-	return p.diags.Add(lang.CodeUse, at.Pos, at.Width(), format, args...)
+	return p.diags.AddAt(lang.CodeUse, at, format, args...)
 }
 
 func (p *useParser) add(u use) {
@@ -142,7 +143,7 @@ func (p *useParser) add(u use) {
 		p.loader.UseBroken(alias.Text)
 	case isTaken && earlier != directory:
 		p.report(alias, "%s already names the directory %s", alias.Text, earlier.shown).WithHint("choose another name with as=")
-	case beside != directory.dir && isDir(beside):
+	case beside != directory.dir && fsx.IsDir(beside):
 		p.report(alias, "the name %s would hide the directory beside the .dsl file", alias.Text).WithHint("choose another name with as=")
 	default:
 		p.used[alias.Text] = directory
@@ -158,7 +159,7 @@ func (p *useParser) find(u use) (_ usedDirectory, importPath string, ok bool) {
 		p.report(v, "the path of a directory must be relative").WithHint("write a path from the project's directory, or one that starts with ../")
 		return usedDirectory{}, "", false
 	}
-	if dir := u.dir(p.dir, p.root); isDir(dir) {
+	if dir := u.dir(p.dir, p.root); fsx.IsDir(dir) {
 		return p.local(dir), "", true
 	}
 	if strings.Contains(v.Text, `\`) {
@@ -187,11 +188,6 @@ func (p *useParser) local(dir string) usedDirectory {
 		shown = dir
 	}
 	return usedDirectory{dir: dir, shown: filepath.ToSlash(shown)}
-}
-
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
 }
 
 // locateScript lets a local run find a shared Python step where it is. In a bundle, the directory does lie beside the plan.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/external"
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/compile/graph"
@@ -35,7 +36,7 @@ func (s *scenario) resolveGoStep(b *graph.Block, upstream *graph.Schema) {
 	for i := range head.Args {
 		a := &head.Args[i]
 		if a.Column {
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "Go step %s cannot define column %q", fn.Text, a.Key).
+			s.Diags.AddAtKey(lang.CodeKey, a, "Go step %s cannot define column %q", fn.Text, a.Key).
 				WithHint("add a field to the function's result type instead")
 			continue
 		}
@@ -46,7 +47,7 @@ func (s *scenario) resolveGoStep(b *graph.Block, upstream *graph.Schema) {
 		case "", "name", "from", "with", "on", "when", "on_error", "kind":
 		case "key":
 			if b.Binding != nil {
-				s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "key= applies only to stateful steps, and %s has no state", fn.Text).
+				s.Diags.AddAtKey(lang.CodeKey, a, "key= applies only to stateful steps, and %s has no state", fn.Text).
 					WithHint("remove it, or write func %s(*State, In, func(Out)) error", fn.Text)
 			}
 		case "within", "reads", "writes": // These keys are checked elsewhere.
@@ -54,7 +55,7 @@ func (s *scenario) resolveGoStep(b *graph.Block, upstream *graph.Schema) {
 			if b.Binding != nil && b.Binding.Receiver != nil {
 				s.loader.ParseSetting(b.Binding, a, &s.Params)
 			} else if b.Binding != nil {
-				s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "step %s has no key %q", fn.Text, a.Key).
+				s.Diags.AddAtKey(lang.CodeKey, a, "step %s has no key %q", fn.Text, a.Key).
 					WithHint("%s", cmp.Or(lang.DidYouMean(a.Key, gotypes.StepKeys), "a function step has no keys of its own; to pass settings, use a struct type with a Step method and exported fields"))
 			}
 		}
@@ -94,7 +95,7 @@ func (s *scenario) resolveGoStep(b *graph.Block, upstream *graph.Schema) {
 	if b.Binding.Right == nil {
 		for _, k := range []string{"on", "kind"} {
 			if a := head.Arg(k); a != nil {
-				s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= applies only to joins, and %s is not a join", k, b.Step.Func).
+				s.Diags.AddAtKey(lang.CodeKey, a, "%s= applies only to joins, and %s is not a join", k, b.Step.Func).
 					WithHint("remove it; a join function takes two rows and requires with=")
 			}
 		}
@@ -128,7 +129,7 @@ func (s *scenario) resolveExternalStep(b *graph.Block) {
 	b.Step.External.LogicalTypes = true
 	b.Failures = append(b.Failures, graph.Failure{Port: "rejected", Kinds: []string{"step", "contract"}})
 	for _, m := range b.AST.Mod("contract") {
-		s.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "step %s takes its contract from output=", b.Name).WithHint("remove @contract")
+		s.Diags.AddAt(lang.CodeMisplaced, m, "step %s takes its contract from output=", b.Name).WithHint("remove @contract")
 	}
 	input, output := b.AST.Head.Arg("input"), b.AST.Head.Arg("output")
 	if input == nil || len(input.Value.Elems()) == 0 {
@@ -162,7 +163,7 @@ func (s *scenario) buildExternalOutput(b *graph.Block, at lang.Value) {
 			s.badValue(at, "the column name %q is reserved in the answer of a step", f.Name).WithHint("choose another name in the contract")
 			return
 		case out.Field(f.Name) != nil:
-			s.Diags.Add(lang.CodeDuplicate, at.Pos, at.Width(), "the step adds column %q, which already exists", f.Name).
+			s.Diags.AddAt(lang.CodeDuplicate, at, "the step adds column %q, which already exists", f.Name).
 				WithHint("list only the new columns in the contract")
 			return
 		}
@@ -171,7 +172,7 @@ func (s *scenario) buildExternalOutput(b *graph.Block, at lang.Value) {
 			added.ReadAsBytes()
 		}
 		// The step itself checks the members.
-		added.Rules = slices.DeleteFunc(slices.Clone(f.Rules), func(r plan.Rule) bool { return r.Name == member.RuleName })
+		added.Rules = slicesx.Without(f.Rules, func(r plan.Rule) bool { return r.Name == member.RuleName })
 		if !s.strictLists && slices.Contains(b.AnswerSchema.OptionalItems, f.Name) {
 			added.NullElements, s.nullElements = true, true
 		}

@@ -5,7 +5,9 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/logical"
@@ -30,10 +32,7 @@ func (s *scenario) definitionAt(uri string) (name string, _ *table.Definition, _
 	if err := d.Check(); err != nil {
 		return "", nil, &sql.Error{Message: "the definition of " + name + " is invalid: " + err.Error(), Hint: "replace it with `runink table put`"}
 	}
-	if s.definitions == nil {
-		s.definitions = map[string]string{}
-	}
-	s.definitions[name] = d.Digest()
+	mapsx.Set(&s.definitions, name, d.Digest())
 	return name, d, nil
 }
 
@@ -61,9 +60,7 @@ func (x *expansion) view(name string, d *table.Definition) *logical.Table {
 			return placeholder
 		}
 	}
-	if x.views == nil {
-		x.views = map[*logical.Table]*sql.View{}
-	}
+	mapsx.Init(&x.views)
 	herd, _ := plan.SplitHerd(name, "")
 	placeholder := &logical.Table{Stream: name}
 	x.views[placeholder] = &sql.View{Name: name, Text: d.Query, Postgres: d.Postgres, Catalog: viewCatalog{x, herd, d.Postgres}}
@@ -78,13 +75,13 @@ func (s *scenario) applyDefinition(b *graph.Block) {
 	}
 	name, d, err := s.definitionAt(uri.Value.Text)
 	if err != nil {
-		s.Diags.Add(lang.CodeURI, uri.Value.Pos, uri.Value.Width(), "%s", err.Message).WithHint("%s", err.Hint)
+		s.Diags.AddAt(lang.CodeURI, uri.Value, "%s", err.Message).WithHint("%s", err.Hint)
 		b.BadOptions = true
 	}
 	if d == nil {
 		return
 	}
-	keys := slices.DeleteFunc(slices.Clone(head.Args), func(a lang.Arg) bool { return a.Key == "" })
+	keys := slicesx.Without(head.Args, func(a lang.Arg) bool { return a.Key == "" })
 	if head.Arg("name") == nil {
 		keys = append(keys, argAt(uri.KeyPos, "name", nameOfURI(uri.Value.Text, plan.KindSource)))
 	}
@@ -104,13 +101,13 @@ func (s *scenario) readView(b *graph.Block, at plan.Pos, keys []lang.Arg) {
 	keys = slices.DeleteFunc(keys, func(a lang.Arg) bool {
 		isInvalid := a.Key != "name" && a.Key != "on_error"
 		if isInvalid {
-			s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "the source of a view has no key %q", a.Key).WithHint("the valid keys are name and on_error")
+			s.Diags.AddAtKey(lang.CodeKey, &a, "the source of a view has no key %q", a.Key).WithHint("the valid keys are name and on_error")
 		}
 		return isInvalid
 	})
-	b.AST.Mods = slices.DeleteFunc(slices.Clone(b.AST.Mods), func(m *lang.Annotation) bool {
+	b.AST.Mods = slicesx.Without(b.AST.Mods, func(m *lang.Annotation) bool {
 		if m.Name == "contract" {
-			s.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "view %s has the columns of its query, so its source cannot have a contract", b.Defined).
+			s.Diags.AddAt(lang.CodeMisplaced, m, "view %s has the columns of its query, so its source cannot have a contract", b.Defined).
 				WithHint("remove @contract, and check the rows with quality rules")
 		}
 		return m.Name == "contract"

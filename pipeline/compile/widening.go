@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/numeric"
 )
@@ -75,7 +76,7 @@ func (s *scenario) widenNumbers(b *graph.Block, sc *graph.Schema) {
 		if slices.Contains(s.decimals, sourceColumn{b.Pos, x.Name}) {
 			sc.Fields[i] = plan.Field{Name: x.Name, Type: numeric.WideType(x.Type), Nullable: x.Nullable}
 			isColumn := func(name string) bool { return name == x.Name }
-			b.NumericTextColumns, b.GuessedColumns = slices.DeleteFunc(slices.Clone(b.NumericTextColumns), isColumn), slices.DeleteFunc(b.GuessedColumns, isColumn)
+			b.NumericTextColumns, b.GuessedColumns = slicesx.Without(b.NumericTextColumns, isColumn), slices.DeleteFunc(b.GuessedColumns, isColumn)
 			s.registerSchema(sc)
 		}
 	}

@@ -92,7 +92,7 @@ func (s *scenario) parseWindow(b *graph.Block) {
 	w.Jump = s.parseJump(a.Arg("jump"))
 	b.Window, w.Lateness = w, s.parseDuration(a.Arg("lateness"), 0, 0)
 	invalid := func(format string, args ...any) *lang.Diagnostic {
-		return s.Diags.Add(lang.CodeValue, a.Pos, a.Width(), format, args...)
+		return s.Diags.AddAt(lang.CodeValue, a, format, args...)
 	}
 	for _, kind := range []string{plan.Tumbling, plan.Sliding, plan.Session} {
 		if size := a.Arg(kind); size != nil && w.Window != "" {
@@ -143,10 +143,10 @@ func (s *scenario) checkTimedStep(b *graph.Block) {
 		t = b.Step.Timed
 	}
 	if within != nil && b.Step != nil && (t == nil || !props.AcceptsWithin) {
-		s.Diags.Add(lang.CodeKey, within.KeyPos, len(within.Key), "within= applies only to the built-in distinct and join steps").WithHint("%s", cmp.Or(backquoteHint(b.AST.Head, "within"), "remove it"))
+		s.Diags.AddAtKey(lang.CodeKey, within, "within= applies only to the built-in distinct and join steps").WithHint("%s", cmp.Or(backquoteHint(b.AST.Head, "within"), "remove it"))
 	}
 	if w != nil && (t == nil || t.Window != w.Window || t.Latest || props.Aggregates && t.Window == "") {
-		s.Diags.Add(lang.CodeMisplaced, w.AST.Pos, w.AST.Width(), "%s %q does not support this kind of @window", b.Kind, b.Name).
+		s.Diags.AddAt(lang.CodeMisplaced, w.AST, "%s %q does not support this kind of @window", b.Kind, b.Name).
 			WithHint("only aggregate and top accept a window length; use @window(time=…) without a length on window, on distinct or join with within=, on join with asof=, or on a Go step with key=")
 		return
 	}
@@ -196,7 +196,7 @@ func (s *scenario) parseTimeColumns(b *graph.Block, t *plan.Timed) {
 		sides = append(sides, []*graph.Stream{b.Right})
 	}
 	if len(names) == 0 || len(names) > len(sides) {
-		s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "time= requires one column per input").WithHint("write time=at, or time=[LEFT, RIGHT] for a join")
+		s.Diags.AddAt(lang.CodeValue, a.Value, "time= requires one column per input").WithHint("write time=at, or time=[LEFT, RIGHT] for a join")
 		return
 	}
 	for i, streams := range sides {
@@ -206,7 +206,7 @@ func (s *scenario) parseTimeColumns(b *graph.Block, t *plan.Timed) {
 		case f == nil:
 			s.reportMissingField(v.At(0), max(len(v.Text), 1), b.Name, v.Text, sc, streams[0].Block.Name)
 		case f.Type != "time":
-			s.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "column %q is %s, not a time", v.Text, rule.Article(f.Type)).WithHint("declare it as a time in the source's contract, or convert it with a cast step")
+			s.Diags.AddAtText(lang.CodeType, v, "column %q is %s, not a time", v.Text, rule.Article(f.Type)).WithHint("declare it as a time in the source's contract, or convert it with a cast step")
 		case i < len(orderedBy) && orderedBy[i].Column != v.Text:
 			s.badValue(v, "step %q orders its rows by %q, so %q cannot be their event time", b.Name, orderedBy[i].Column, v.Text).WithHint("use the same column in both places")
 		default:
@@ -215,11 +215,11 @@ func (s *scenario) parseTimeColumns(b *graph.Block, t *plan.Timed) {
 			}
 			fixed := t.Window == plan.Tumbling || t.Window == plan.Sliding
 			if fixed && slices.ContainsFunc(streams, func(st *graph.Stream) bool { return isWindowEnd(st.Block, v.Text) }) {
-				s.Diags.Add(lang.CodeValue, v.At(0), len(v.Text), "%q is the first instant after an upstream window, so a window that ends on a boundary of %s is counted in the next period", v.Text, b.Name).
+				s.Diags.AddAtText(lang.CodeValue, v, "%q is the first instant after an upstream window, so a window that ends on a boundary of %s is counted in the next period", v.Text, b.Name).
 					WithHint("use the upstream window's window_start in time=")
 			}
 			if zone := lint.ForeignZone(f); zone != "" && fixed && t.Every%(24*time.Hour) == 0 && w.AST.Arg("zone") == nil && !b.Step.SQL {
-				s.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "the days of this window begin in UTC, but the file's timestamps are in time zone %s", zone).
+				s.Diags.AddAtText(lang.CodeType, v, "the days of this window begin in UTC, but the file's timestamps are in time zone %s", zone).
 					WithHint("add zone=%q to @window to use that time zone, or zone=\"UTC\" to use UTC", zone)
 			}
 		}
@@ -245,7 +245,7 @@ func (s *scenario) traceTimeColumn(b *graph.Block, column string, w *graph.Windo
 	if b.Step != nil && b.Step.Timed != nil && b.Step.Timed.BuffersRows() {
 		lag, ok := maxHoldTime(b.Step, column)
 		if !ok {
-			s.Diags.Add(lang.CodeStreaming, at.At(0), len(at.Text), "cannot determine how long values of %q can be delayed by step %s", column, b.Name).
+			s.Diags.AddAtText(lang.CodeStreaming, at, "cannot determine how long values of %q can be delayed by step %s", column, b.Name).
 				WithHint("use that step's window_end, or the column in its time=")
 		}
 		return lag
@@ -315,7 +315,7 @@ func (s *scenario) setEventTime(producer *graph.Block, column string, w *graph.W
 		source = source.Inputs[0].Block
 	}
 	if source.Kind != plan.KindSource {
-		s.Diags.Add(lang.CodeStreaming, at.At(0), len(at.Text), "%s computes event time %q after %s, where rows can no longer be attributed to their source splits", producer.Name, column, source.Name).
+		s.Diags.AddAtText(lang.CodeStreaming, at, "%s computes event time %q after %s, where rows can no longer be attributed to their source splits", producer.Name, column, source.Name).
 			WithHint("compute the column directly after its source, or use one of the source's columns")
 		return
 	}
@@ -326,11 +326,11 @@ func (s *scenario) setEventTime(producer *graph.Block, column string, w *graph.W
 		return
 	}
 	if c.Block != producer.Name || c.Column != column {
-		s.Diags.Add(lang.CodeStreaming, at.At(0), len(at.Text), "source %s already uses column %q of %s as its event time", source.Name, c.Column, c.Block).
+		s.Diags.AddAtText(lang.CodeStreaming, at, "source %s already uses column %q of %s as its event time", source.Name, c.Column, c.Block).
 			WithHint("use that column, or read the source a second time under a different name")
 	}
 	if c.Idle != 0 && w.Idle != 0 && c.Idle != w.Idle {
-		s.Diags.Add(lang.CodeStreaming, w.AST.Pos, w.AST.Width(), "source %s already has idle=%s", source.Name, c.Idle).WithHint("use the same value, or omit it here")
+		s.Diags.AddAt(lang.CodeStreaming, w.AST, "source %s already has idle=%s", source.Name, c.Idle).WithHint("use the same value, or omit it here")
 	}
 	c.Idle, c.MaxAhead = cmp.Or(c.Idle, w.Idle), max(c.MaxAhead, w.Ahead)
 	s.setJump(source, w)
@@ -344,7 +344,7 @@ func (s *scenario) setJump(source *graph.Block, w *graph.Window) {
 		c.MaxJump = min(c.MaxJump, defaultJump(w))
 	case w.Jump == nil:
 	case source.JumpArg != nil && c.MaxJump != *w.Jump:
-		s.Diags.Add(lang.CodeStreaming, w.AST.Pos, w.AST.Width(), "source %s already has jump=%s", source.Name, source.JumpArg.Value.Text).WithHint("use the same value, or omit it here")
+		s.Diags.AddAt(lang.CodeStreaming, w.AST, "source %s already has jump=%s", source.Name, source.JumpArg.Value.Text).WithHint("use the same value, or omit it here")
 	default:
 		c.MaxJump, source.JumpArg = *w.Jump, w.AST.Arg("jump")
 	}

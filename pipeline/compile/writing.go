@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/format/columns"
@@ -32,7 +33,7 @@ func (s *scenario) parseWriteOptions(b *graph.Block, v lang.Value, file string, 
 			return
 		}
 		if len(f.Suffixes) == 0 {
-			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "format %s is supported only for sources", f.Name).WithHint("sinks support %s", strings.Join(formats.Suffixes(), ", "))
+			s.Diags.AddAt(lang.CodeValue, a.Value, "format %s is supported only for sources", f.Name).WithHint("sinks support %s", strings.Join(formats.Suffixes(), ", "))
 			return
 		}
 	case f != nil:
@@ -64,10 +65,10 @@ func (s *scenario) parseWriteOptions(b *graph.Block, v lang.Value, file string, 
 	if a := b.AST.Head.Arg("sheet"); a != nil && f == &xlsx.Def {
 		r.Sheet = a.Value.Text
 		if !xlsx.IsSheetName(r.Sheet) {
-			s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "invalid sheet name %q", r.Sheet).WithHint(`write 1 to 31 characters, without [ ] : * ? / and \`)
+			s.Diags.AddAt(lang.CodeValue, a.Value, "invalid sheet name %q", r.Sheet).WithHint(`write 1 to 31 characters, without [ ] : * ? / and \`)
 		}
 	} else if a != nil && b.Connector == nil {
-		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "sheet= applies only to workbooks, but %q has format %s", b.URI, b.Format).WithHint("remove it")
+		s.Diags.AddAtKey(lang.CodeKey, a, "sheet= applies only to workbooks, but %q has format %s", b.URI, b.Format).WithHint("remove it")
 	}
 	if r.Delimiter+r.Compression+r.Sheet != "" || r.Partitions {
 		b.ReadOptions = &r
@@ -91,10 +92,7 @@ func (s *scenario) setSinkTypes(b *graph.Block) {
 		differs := logical.Shape().String() != f.Shape().String() || columns.IsHeldAsText(&f) && b.Format != "parquet"
 		options.LogicalTypes = options.LogicalTypes || writesFiles && differs
 		if shape, ok := plan.ParseShape(shapeToRecord(b, f)); ok && (writesFiles || shape.Type == "string" || b.SampledShapes[f.Name] != "") {
-			if options.Types == nil {
-				options.Types = map[string]string{}
-			}
-			options.Types[f.Name] = shape.String()
+			mapsx.Set(&options.Types, f.Name, shape.String())
 		}
 	}
 	if options.HasOptions() {
@@ -118,7 +116,7 @@ func shapeToRecord(sink *graph.Block, f plan.Field) string {
 func (s *scenario) parseBoolArg(a *lang.Arg, hint string) bool {
 	value, err := strconv.ParseBool(a.Value.Text)
 	if err != nil {
-		s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "%s= must be true or false, not %q", a.Key, a.Value.Text).WithHint("%s", hint)
+		s.Diags.AddAt(lang.CodeValue, a.Value, "%s= must be true or false, not %q", a.Key, a.Value.Text).WithHint("%s", hint)
 	}
 	return value
 }
@@ -130,10 +128,10 @@ func (s *scenario) checkPartitionDirs(b *graph.Block) {
 		switch {
 		case !slices.Contains(b.Files, column):
 		case strings.HasPrefix(dir.Name, "_") || strings.HasPrefix(dir.Name, "."):
-			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "pyarrow and pandas skip directories whose names start with %q, such as %s=", dir.Name[:1], dir.Name).Warn().
+			s.Diags.AddAt(lang.CodeURI, b, "pyarrow and pandas skip directories whose names start with %q, such as %s=", dir.Name[:1], dir.Name).Warn().
 				WithHint("rename the directory")
 		case dir.Name != column && b.InSchema.Field(dir.Name) != nil:
-			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "the %s= directories are named after the values of %q, so readers will lose column %[1]q in the files", dir.Name, column).Warn().
+			s.Diags.AddAt(lang.CodeURI, b, "the %s= directories are named after the values of %q, so readers will lose column %[1]q in the files", dir.Name, column).Warn().
 				WithHint("name the directory %s={%[1]s}, or rename the other column", column)
 		}
 	}
@@ -147,7 +145,7 @@ func (s *scenario) checkPartitionColumns(b *graph.Block) {
 	if a == nil {
 		f := formats.Find(b.Format)
 		if i := slices.IndexFunc(columns, func(c string) bool { return strings.Contains(b.URI, "/"+c+"={"+c+"}/") }); i >= 0 && f != nil && f.Columns != nil {
-			s.Diags.Add(lang.CodeURI, b.Pos, b.Width(), "column %q is written to both the directory names and the files, which pandas and pyarrow cannot read", columns[i]).Warn().
+			s.Diags.AddAt(lang.CodeURI, b, "column %q is written to both the directory names and the files, which pandas and pyarrow cannot read", columns[i]).Warn().
 				WithHint("add hive_partitioning=true to omit it from the files, or hive_partitioning=false to keep it")
 		}
 		return
@@ -158,10 +156,10 @@ func (s *scenario) checkPartitionColumns(b *graph.Block) {
 	fileColumns := slices.DeleteFunc(b.InSchema.Names(), func(name string) bool { return slices.Contains(columns, name) })
 	switch {
 	case len(columns) == 0:
-		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "the URI of sink %q has no directory of the form NAME={column}", b.Name).
+		s.Diags.AddAtKey(lang.CodeKey, a, "the URI of sink %q has no directory of the form NAME={column}", b.Name).
 			WithHint("add one, as in file://out/year={year}/part.parquet, or remove hive_partitioning=")
 	case len(fileColumns) == 0:
-		s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "all columns of sink %q are used in directory names, so its files would have no columns", b.Name).
+		s.Diags.AddAtKey(lang.CodeKey, a, "all columns of sink %q are used in directory names, so its files would have no columns", b.Name).
 			WithHint("remove hive_partitioning=, or partition by fewer columns")
 	}
 }
@@ -173,7 +171,7 @@ func (s *scenario) parseDelimiter(b *graph.Block, a *lang.Arg) string {
 	}
 	text, ok := Delimiter(a.Value.Text)
 	if !ok {
-		s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "invalid value %s=%q for a %s", a.Key, a.Value.Text, b.Kind).
+		s.Diags.AddAt(lang.CodeValue, a.Value, "invalid value %s=%q for a %s", a.Key, a.Value.Text, b.Kind).
 			WithHint("write one character, or comma, semicolon, tab, pipe or space")
 		return ""
 	}
@@ -181,11 +179,11 @@ func (s *scenario) parseDelimiter(b *graph.Block, a *lang.Arg) string {
 }
 
 func (s *scenario) reportCSVOnly(b *graph.Block, a *lang.Arg) {
-	s.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= applies only to CSV files, but %q has format %s", a.Key, b.URI, b.Format).WithHint("remove it")
+	s.Diags.AddAtKey(lang.CodeKey, a, "%s= applies only to CSV files, but %q has format %s", a.Key, b.URI, b.Format).WithHint("remove it")
 }
 
 func (s *scenario) reportUnknownFormat(a *lang.Arg) {
-	s.Diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "unknown format %q", a.Value.Text).WithHint("the formats are %s", strings.Join(formats.Names(), ", "))
+	s.Diags.AddAt(lang.CodeValue, a.Value, "unknown format %q", a.Value.Text).WithHint("the formats are %s", strings.Join(formats.Names(), ", "))
 }
 
 // parseURIColumns parses the {column} placeholders that partition a sink's files.
@@ -231,11 +229,9 @@ func (s *scenario) checkURIColumns(b *graph.Block) {
 				WithHint("%s", cmp.Or(lang.DidYouMean(name, inputColumns), "the columns are "+strings.Join(inputColumns, ", ")))
 			continue
 		}
-		if t := b.InSchema.Fields[i].Type; isFloat(t) || t == "json" || strings.HasPrefix(t, "[]") {
+		if t := b.InSchema.Fields[i].Type; plan.IsFloat(t) || t == "json" || strings.HasPrefix(t, "[]") {
 			s.Diags.Add(lang.CodeField, v.At(at), len(name)+2, "column %q has type %s, which cannot be used in file names", name, t).
 				WithHint("use a text, integer, date or boolean column")
 		}
 	}
 }
-
-func isFloat(typ string) bool { return strings.HasPrefix(typ, "float") }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // If the rows of one stage reach a block along several edges, the block receives each batch once from each of them. The
@@ -42,7 +43,7 @@ func (s *segment) mergedBranches() (branches []*edge) {
 		if b.Kind == plan.KindDiscard || b.CountsKeys() || b.loop != nil || branches != nil && branches[0].to.Number <= b.Number {
 			continue
 		}
-		same := slices.DeleteFunc(slices.Clone(b.in), func(other *edge) bool { return other.Input != e.Input || !slices.Contains(s.entering, other) })
+		same := slicesx.Without(b.in, func(other *edge) bool { return other.Input != e.Input || !slices.Contains(s.entering, other) })
 		if len(same) > 1 {
 			branches = same
 		}

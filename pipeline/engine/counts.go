@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/data/quality"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/sdk"
 )
@@ -78,9 +79,7 @@ func (c *counters) add(ds []countDelta, reasons map[rejectReason]int64, began ti
 	defer c.mu.Unlock()
 	c.recordTimes(ds, began)
 	for r, n := range reasons {
-		if c.reasons == nil {
-			c.reasons = map[rejectReason]int64{}
-		}
+		mapsx.Init(&c.reasons)
 		if _, ok := c.reasons[r]; ok || len(c.reasons) < maxReasons {
 			c.reasons[r] += n
 		}
@@ -166,10 +165,7 @@ func (c *counters) count(i int) Count {
 	}
 	for k, v := range s.rejected {
 		if v != 0 {
-			if n.Rejected == nil {
-				n.Rejected = map[string]int64{}
-			}
-			n.Rejected[rejectKinds[k]] = v
+			mapsx.Set(&n.Rejected, rejectKinds[k], v)
 		}
 	}
 	return n
@@ -193,9 +189,7 @@ func (c Count) Merge(o Count) Count {
 	c = c.withReason(o.Why, o.WhyRows)
 	if len(o.Rejected) > 0 {
 		r := maps.Clone(c.Rejected)
-		if r == nil {
-			r = map[string]int64{}
-		}
+		mapsx.Init(&r)
 		for k, v := range o.Rejected {
 			r[k] += v
 		}

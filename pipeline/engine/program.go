@@ -1,10 +1,9 @@
 package engine
 
 import (
-	"slices"
-
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/logical/rules"
@@ -65,10 +64,7 @@ func (p Program) format(name string) *format.Def {
 	if name == jsonl.Array.Name {
 		return &jsonl.Array
 	}
-	if i := slices.IndexFunc(p.Formats, func(d *format.Def) bool { return d.Name == name }); i >= 0 {
-		return p.Formats[i]
-	}
-	return nil
+	return slicesx.First(p.Formats, func(d *format.Def) bool { return d.Name == name })
 }
 
 func (p Program) columnar(name string) format.Columnar {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/records"
@@ -144,7 +145,7 @@ func (in *blockInstance) loadPart(c *files.Chunk, p format.ColumnPart, seq uint6
 		liveRows := vector.Rows(to - from)
 		if deleted := c.Columns.Deleted(); len(deleted) > 0 {
 			first := p.StartRow() + int64(from)
-			liveRows = slices.DeleteFunc(slices.Clone(liveRows), func(row int32) bool { return deleted.Has(first + int64(row)) })
+			liveRows = slicesx.Without(liveRows, func(row int32) bool { return deleted.Has(first + int64(row)) })
 			rejects = slices.DeleteFunc(rejects, func(r sdk.Reject) bool { return deleted.Has(r.Origin.Offset) })
 		}
 		if len(liveRows) == 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/pipeline/engine/streaming"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/planner"
@@ -146,10 +147,7 @@ func (s *streamEngine) TakeCounts() (map[string]checkpoint.Count, checkpoint.Tab
 		old := s.lastCounts[name]
 		d := checkpoint.Count{In: c.In - old.In, Out: c.Out - old.Out, Bytes: c.Bytes - old.Bytes, TopReason: c.Why, TopReasonRows: c.WhyRows, Measures: c.Measures}
 		for kind, n := range c.Rejected {
-			if d.Rejected == nil {
-				d.Rejected = map[string]int64{}
-			}
-			d.Rejected[kind] = n - old.Rejected[kind]
+			mapsx.Set(&d.Rejected, kind, n-old.Rejected[kind])
 		}
 		if b := s.r.g.byName[name]; b != nil && b.input != nil {
 			d.Snapshot = b.input.Snapshot()

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/planner"
@@ -60,10 +61,7 @@ func (t *taskRun) inputOf(name string) (*files.Input, error) {
 	if b == nil {
 		fields := t.g.Plan.Schemas[planned.Out].Fields
 		b = &block{Block: &planner.Block{Block: planned, Fields: fields, Use: operator.AllColumns(fields)}, isForeign: true}
-		if t.foreign == nil {
-			t.foreign = map[string]*block{}
-		}
-		t.foreign[name] = b
+		mapsx.Set(&t.foreign, name, b)
 	}
 	err := t.openSource(b)
 	return b.input, err

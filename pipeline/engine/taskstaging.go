@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/shuffle"
@@ -102,10 +103,7 @@ func (r *Run) outputOf(b *block) (files.Output, error) {
 }
 
 func (t *taskRun) setSinkResult(b *block, result SinkResult) {
-	if t.result.Sinks == nil {
-		t.result.Sinks = map[int]SinkResult{}
-	}
-	t.result.Sinks[b.Number] = result
+	mapsx.Set(&t.result.Sinks, b.Number, result)
 }
 
 // handOverFunc writes records, and may keep their memory. It returns an empty buffer that the caller owns instead.

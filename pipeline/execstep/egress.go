@@ -45,7 +45,7 @@ func (g *gateway) listen(s *step) error {
 		}
 		g.closers = append(g.closers, l.Close)
 		g.serving.Go(func() {
-			if err := f(l); !errors.Is(err, net.ErrClosed) && !errors.Is(err, http.ErrServerClosed) {
+			if err := f(l); !errs.IsAny(err, net.ErrClosed, http.ErrServerClosed) {
 				log.Error("the step can make no more connections", "error", err)
 			}
 		})

@@ -343,14 +343,6 @@ func (a Aggregate) SkipsNull() bool { return a.Arg != nil && a.Arg.Nullable }
 // Exact reports whether the call is a sum of integers or decimals.
 func (a Aggregate) Exact() bool { return a.Func == "sum" && a.Arg.Kind != Float }
 
-// Column returns the name of the argument if it is a plain column, and "" otherwise.
-func (a Aggregate) Column() string {
-	if n := a.Value(); n != nil && n.Op == OpField {
-		return n.Name
-	}
-	return ""
-}
-
 // Value returns the argument without its conversion to float.
 func (a Aggregate) Value() *Node {
 	if a.Arg != nil && a.Arg.Op == OpFloat {

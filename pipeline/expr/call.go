@@ -5,11 +5,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/expr-lang/expr/ast"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/expr/ops"
@@ -169,7 +169,7 @@ func (s Signature) formatArgs() string {
 	return strings.Join(list, ", ")
 }
 
-var templateGroup = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$([0-9]+)`) })
+var templateGroup = lazyregexp.New(`\$([0-9]+)`)
 
 // checkConstantArg validates an argument that must be a literal. earlierArgs holds the preceding arguments.
 func checkConstantArg(n *Node, role Role, earlierArgs []*Node) (*Node, error) {

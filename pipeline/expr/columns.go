@@ -1,15 +1,14 @@
 package expr
 
 import (
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"unicode"
 
 	"github.com/expr-lang/expr/ast"
 	"github.com/expr-lang/expr/parser"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
 )
@@ -87,9 +86,7 @@ func isColumn(name string, fields []plan.Field) bool {
 }
 
 // stringContext matches the operators after which backquotes may enclose a string literal. Stored plans have such literals.
-var stringContext = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(==|!=|[<>,[]|\b(matches|contains|startsWith|endsWith))\s*$`)
-})
+var stringContext = lazyregexp.New(`(==|!=|[<>,[]|\b(matches|contains|startsWith|endsWith))\s*$`)
 
 // isStringLiteral reports whether backquoted text that does not name a column is a string literal rather than a
 // misspelt column name.

@@ -10,6 +10,7 @@
 package expr
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
@@ -147,7 +148,7 @@ func Parse(src string, fields []plan.Field, params []plan.Param) (*Node, error) 
 	if err != nil {
 		return nil, err
 	}
-	p := &builder{src: src, fields: fields, params: params}
+	p := &builder{fields: fields, params: params}
 	n, err := p.node(tree.Node)
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", src, err)
@@ -178,7 +179,6 @@ func (n *Node) walk(f func(*Node)) {
 }
 
 type builder struct {
-	src       string
 	fields    []plan.Field
 	params    []plan.Param
 	arguments map[string]*Node // of the body that is being inlined
@@ -227,10 +227,7 @@ func (p *builder) name(name string) (*Node, error) {
 			if prm.Name != param {
 				continue
 			}
-			typ := prm.Type
-			if typ == "" {
-				typ = "string"
-			}
+			typ := cmp.Or(prm.Type, "string")
 			k, ok := KindOf(typ)
 			if !ok {
 				return nil, fmt.Errorf("parameter %s has unsupported type %q", param, prm.Type)

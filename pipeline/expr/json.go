@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -29,10 +30,7 @@ func (n *Node) PlanType() string {
 		}
 		return plan.Decimal(n.Scale)
 	case JSON:
-		if n.Type != "" {
-			return n.Type
-		}
-		return "json"
+		return cmp.Or(n.Type, "json")
 	}
 	return KindName(n.Kind)
 }

@@ -134,7 +134,7 @@ func ParseShape(text string) plan.Shape {
 	if s := list.Shape(); len(s.Of) == 1 {
 		return s.Of[0]
 	}
-	return plan.Shape{Field: plan.Field{Type: "json"}}
+	return plan.Shape{Type: "json"}
 }
 
 // NestedType returns the plan type of a column whose values have a nested shape.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/spell"
 )
 
@@ -121,9 +122,5 @@ func (s *Source) IgnoredColumnNote(name string) string {
 
 // Quote returns names as a quoted, comma-separated list for use in a message.
 func Quote(names []string) string {
-	q := make([]string, len(names))
-	for i, n := range names {
-		q[i] = strconv.Quote(n)
-	}
-	return strings.Join(q, ", ")
+	return strings.Join(slicesx.Map(names, strconv.Quote), ", ")
 }

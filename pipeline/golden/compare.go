@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types/rawjson"
 )
@@ -26,13 +26,13 @@ func (c *Case) Compare(p *plan.Plan, out string) (differences []string, err erro
 	if err != nil {
 		return nil, err
 	}
-	for _, file := range slices.Sorted(maps.Keys(got)) {
+	for file, content := range mapsx.Sorted(got) {
 		want, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) {
 			differences = append(differences, file+": the file is missing; --update writes it")
 		} else if err != nil {
 			return nil, errs.E(errs.Invalid, op, "%w", err)
-		} else if line, description := difference(string(got[file]), string(want)); description != "" {
+		} else if line, description := difference(string(content), string(want)); description != "" {
 			differences = append(differences, fmt.Sprintf("%s:%d: %s", file, line, description))
 		}
 	}
@@ -52,11 +52,11 @@ func (c *Case) Update(p *plan.Plan, out string) (changed []string, err error) {
 	if err := os.MkdirAll(filepath.Join(c.Dir, wantDir), 0o755); err != nil {
 		return nil, errs.E(errs.Invalid, op, "%w", err)
 	}
-	for _, file := range slices.Sorted(maps.Keys(got)) {
-		if want, err := os.ReadFile(file); err == nil && bytes.Equal(want, got[file]) {
+	for file, content := range mapsx.Sorted(got) {
+		if want, err := os.ReadFile(file); err == nil && bytes.Equal(want, content) {
 			continue
 		}
-		if err := fsx.WriteFileAtomic(file, got[file], 0o644); err != nil {
+		if err := fsx.WriteFileAtomic(file, content, 0o644); err != nil {
 			return changed, errs.Wrap(op, err)
 		}
 		changed = append(changed, file)

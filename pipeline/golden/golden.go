@@ -16,6 +16,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format/formats"
 )
 
@@ -177,9 +178,9 @@ func (c *Case) Plan(p *plan.Plan, out string) *plan.Plan {
 	}
 	// The copy has no connectors, so the slices that publish and list for connectors are not needed. Those slices
 	// come last and have their own regions, so they can simply be removed.
-	q.Slices = slices.DeleteFunc(slices.Clone(p.Slices), func(s plan.Slice) bool { return s.IsAuxiliary() })
-	q.Regions = slices.DeleteFunc(slices.Clone(p.Regions), func(r plan.Region) bool {
-		return !slices.ContainsFunc(q.Slices, func(s plan.Slice) bool { return s.Region == r.ID })
+	q.Slices = slicesx.Without(p.Slices, func(s plan.Slice) bool { return s.IsAuxiliary() })
+	q.Regions = slicesx.Filter(p.Regions, func(r plan.Region) bool {
+		return slices.ContainsFunc(q.Slices, func(s plan.Slice) bool { return s.Region == r.ID })
 	})
 	return &q
 }

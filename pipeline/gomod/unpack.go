@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"go/version"
 	"io/fs"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/pipeline"
 	"github.com/runink/runink/sdk"
 )
@@ -73,9 +72,9 @@ func Sources() (map[string][]byte, error) {
 // Digest returns the hex SHA-256 of the files' names and contents.
 func Digest(files map[string][]byte) string {
 	h := sha256.New()
-	for _, n := range slices.Sorted(maps.Keys(files)) {
-		fmt.Fprintf(h, "%s %d\n", n, len(files[n]))
-		h.Write(files[n])
+	for n, content := range mapsx.Sorted(files) {
+		fmt.Fprintf(h, "%s %d\n", n, len(content))
+		h.Write(content)
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }

@@ -41,7 +41,7 @@ type bytesStep struct {
 // Bytes binds a step that reads its input as JSON lines and writes its output as JSON lines.
 func Bytes(fn func(*sdk.Context, io.Reader, io.Writer) error) operator.Bind {
 	return func(s *operator.Setup) (operator.Operator, error) {
-		return &bytesStep{Ordering: operator.Ordering{Fields: s.In(0)}, setup: s, fn: fn}, nil
+		return &bytesStep{Fields: s.In(0), setup: s, fn: fn}, nil
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/vector"
@@ -53,7 +54,7 @@ func Keyed[S, In, Out any](fn func(*sdk.Context, *S, *In, func(Out)) error) oper
 		k.results.layout, e[1] = layoutOf[Out](s.Out())
 		k.keyColumns, e[2] = operator.Columns(s.In(0), s.Block.Step.Key...)
 		k.zeroJSON, e[3] = json.Marshal(new(S))
-		valueFields := slices.DeleteFunc(slices.Clone(s.In(0)), func(f plan.Field) bool { return slices.Contains(s.Block.Step.Key, f.Name) })
+		valueFields := slicesx.Without(s.In(0), func(f plan.Field) bool { return slices.Contains(s.Block.Step.Key, f.Name) })
 		base.Fire, base.Schemas = k.fire, []state.RecordSchema{{Key: state.KeyOf(s.In(0), k.keyColumns), Value: state.JSON, Columns: state.ColumnsOf(valueFields)}}
 		return k, errors.Join(e[:]...)
 	}

@@ -208,3 +208,15 @@ type Examples struct {
 	Header *Line
 	Rows   []*Line // the first row holds the column names
 }
+
+// Spanned is a part of the source that a diagnostic can underline.
+type Spanned interface {
+	Start() plan.Pos
+	Width() int
+}
+
+// Start returns the position of the @.
+func (a *Annotation) Start() plan.Pos { return a.Pos }
+
+// Start returns the position of the first character.
+func (v Value) Start() plan.Pos { return v.Pos }

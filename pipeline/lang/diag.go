@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
 )
@@ -84,10 +85,7 @@ type source struct {
 
 // AddSource registers the text of a file so that diagnostics can show excerpts from it.
 func (d *Diagnostics) AddSource(file string, src []byte) {
-	if d.sources == nil {
-		d.sources = map[string]*source{}
-	}
-	d.sources[file] = &source{text: src}
+	mapsx.Set(&d.sources, file, &source{text: src})
 }
 
 // Add records an error and returns it so that the caller can attach notes and a hint. The pointer is valid until the
@@ -303,4 +301,19 @@ func DidYouMean(word string, candidates []string) string {
 		return fmt.Sprintf("did you mean %q?", n)
 	}
 	return ""
+}
+
+// AddAt is Add for a whole value, or the name of an annotation or block.
+func (d *Diagnostics) AddAt(code Code, at Spanned, format string, args ...any) *Diagnostic {
+	return d.Add(code, at.Start(), at.Width(), format, args...)
+}
+
+// AddAtText is Add for the text of a value, without its quotes.
+func (d *Diagnostics) AddAtText(code Code, v Value, format string, args ...any) *Diagnostic {
+	return d.AddAtText(code, v, format, args...)
+}
+
+// AddAtKey is Add for the key of an argument.
+func (d *Diagnostics) AddAtKey(code Code, arg *Arg, format string, args ...any) *Diagnostic {
+	return d.AddAtKey(code, arg, format, args...)
 }

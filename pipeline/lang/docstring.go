@@ -1,6 +1,10 @@
 package lang
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+)
 
 // docQuotes starts and ends a doc string, on lines of their own. The opening quotes may be followed by the name of a
 // language, as in Gherkin.
@@ -9,7 +13,7 @@ const docQuotes = `"""`
 // docString scans a doc string. Its text is kept exactly as written, so that offsets in it can be turned into positions.
 func (s *scanner) docString(l *Line) *Line {
 	l.Kind, l.Keyword = LineDocString, strings.TrimPrefix(s.restOfLine(), docQuotes)
-	if l.Keyword != "" && !isName(l.Keyword) {
+	if l.Keyword != "" && !plan.IsVariable(l.Keyword) {
 		s.diags.Add(CodeString, l.Pos, len(docQuotes), "text follows the opening quotes of a doc string").WithHint(`put each %s on a line of its own`, docQuotes)
 		if strings.HasSuffix(l.Keyword, docQuotes) {
 			s.endLine()

@@ -113,7 +113,7 @@ func (g *grouper) header(l *Line) {
 			g.pending = nil
 		}
 	case "Scenario":
-		sc := &Scenario{Section: Section{Header: l, Defaults: g.pending}}
+		sc := &Scenario{Header: l, Defaults: g.pending}
 		g.pending = nil
 		if len(g.file.Scenarios) == 1 && g.scenario.Header == nil {
 			g.diags.Add(CodeMisplaced, l.Pos, len(l.Keyword), "Scenario header after blocks that belong to no scenario").
@@ -150,10 +150,10 @@ func (g *grouper) flush(prose *Line) {
 		case a.Name == "dlq" && dlq == nil:
 			dlq = a
 		case a.Name == "dlq":
-			g.diags.Add(CodeBlock, a.Pos, a.Width(), "block has two @dlq annotations").
+			g.diags.AddAt(CodeBlock, a, "block has two @dlq annotations").
 				Note("the first one is at %s", dlq.Pos).WithHint("separate blocks with a blank line or a prose line")
 		case spec.isHead && b.Head != nil:
-			g.diags.Add(CodeBlock, a.Pos, a.Width(), "block has two heads, @%s and @%s", b.Head.Name, a.Name).
+			g.diags.AddAt(CodeBlock, a, "block has two heads, @%s and @%s", b.Head.Name, a.Name).
 				Note("the first one is at %s", b.Head.Pos).WithHint("separate blocks with a blank line or a prose line")
 			b.Mods = append(b.Mods, a)
 		case spec.isHead:
@@ -183,7 +183,7 @@ func (g *grouper) reportMissingHead(annotations []*Annotation) {
 			return // the unknown annotation may be a misspelt head
 		}
 	}
-	d := g.diags.Add(CodeBlock, annotations[0].Pos, annotations[0].Width(), "a block needs a head: @source, @step, @llm, @sink or @dlq")
+	d := g.diags.AddAt(CodeBlock, annotations[0], "a block needs a head: @source, @step, @llm, @sink or @dlq")
 	for _, a := range annotations {
 		if vocabulary[a.Name].allowedInSection {
 			d.WithHint("to apply @%s to a whole section, put it directly above Feature: or Scenario:, without a blank line; if the file has neither, add `Scenario: NAME` below it", a.Name)

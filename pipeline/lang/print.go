@@ -3,6 +3,8 @@ package lang
 import (
 	"strings"
 	"unicode/utf8"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // maxLineWidth is the maximum width, in columns, of an annotation that is printed on one line.
@@ -253,10 +255,7 @@ func valueText(v Value) string {
 	case ValueString:
 		return `"` + escaper.Replace(v.Text) + `"`
 	}
-	parts := make([]string, len(v.List))
-	for i, e := range v.List {
-		parts[i] = valueText(e)
-	}
+	parts := slicesx.Map(v.List, valueText)
 	return "[" + strings.Join(parts, ", ") + "]"
 }
 

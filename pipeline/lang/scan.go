@@ -334,8 +334,8 @@ func (s *scanner) arg(a *Annotation, comments []string) bool {
 		return s.checkArgOrder(a)
 	}
 	arg.Key = s.src[from:keyEnd]
-	if !isName(arg.Key) {
-		s.diags.Add(CodeArgs, arg.KeyPos, len(arg.Key), "invalid key %q: a key may contain only letters, digits and _", arg.Key).
+	if !plan.IsVariable(arg.Key) {
+		s.diags.AddAtKey(CodeArgs, &arg, "invalid key %q: a key may contain only letters, digits and _", arg.Key).
 			WithHint("write key=value; put a column name in backquotes, as in `%s`=value, and quote text that contains =", strings.TrimSpace(arg.Key))
 		return false
 	}
@@ -371,7 +371,7 @@ func (s *scanner) keyValue(a *Annotation, arg Arg) bool {
 	}
 	arg.Value = v
 	if prev := a.arg(arg.Key, arg.Column); prev != nil {
-		s.diags.Add(CodeArgs, arg.KeyPos, len(arg.Key), "@%s has duplicate key %s", a.Name, arg.Key).
+		s.diags.AddAtKey(CodeArgs, &arg, "@%s has duplicate key %s", a.Name, arg.Key).
 			Note("the first one is at %s", prev.KeyPos).WithHint("remove one of them")
 		return true
 	}
@@ -539,15 +539,6 @@ func isWord(c byte) bool {
 // isBare reports whether c is allowed in an unquoted value.
 func isBare(c byte) bool {
 	return isWord(c) || c >= utf8.RuneSelf || strings.IndexByte(".-+:/%*$@{}~!?&;", c) >= 0
-}
-
-func isName(s string) bool {
-	for i := range len(s) {
-		if !isWord(s[i]) || i == 0 && '0' <= s[0] && s[0] <= '9' {
-			return false
-		}
-	}
-	return s != ""
 }
 
 // row splits a table row into cells at the | characters.

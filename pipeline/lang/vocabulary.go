@@ -1,6 +1,7 @@
 package lang
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 	"strings"
@@ -363,22 +364,22 @@ func CheckAnnotation(a *Annotation, where AnnotationContext, diags *Diagnostics)
 	}
 	s := vocabulary[a.Name]
 	if s == nil {
-		diags.Add(CodeAnnotation, a.Pos, a.Width(), "unknown annotation @%s", a.Name).
+		diags.AddAt(CodeAnnotation, a, "unknown annotation @%s", a.Name).
 			WithHint("%s", orElse(DidYouMean(a.Name, AnnotationNames()), "the annotations are listed in docs/reference/language.md"))
 		return false
 	}
 	if where == InBlock && !s.allowedInBlock {
-		diags.Add(CodeMisplaced, a.Pos, a.Width(), "@%s is allowed only above Feature: or Scenario:", a.Name).
+		diags.AddAt(CodeMisplaced, a, "@%s is allowed only above Feature: or Scenario:", a.Name).
 			WithHint("move it directly above the header line")
 		return false
 	}
 	if where == InSection && !s.allowedInSection {
-		diags.Add(CodeMisplaced, a.Pos, a.Width(), "@%s cannot be used as a default for Feature: or Scenario:", a.Name).
+		diags.AddAt(CodeMisplaced, a, "@%s cannot be used as a default for Feature: or Scenario:", a.Name).
 			WithHint("end the block above the header with a blank line or prose, or move @%s into a block", a.Name)
 		return false
 	}
 	if !s.implemented {
-		diags.Add(CodeNotImplemented, a.Pos, a.Width(), "not implemented yet: @%s", a.Name).
+		diags.AddAt(CodeNotImplemented, a, "not implemented yet: @%s", a.Name).
 			WithHint(notImplementedHint)
 		return false
 	}
@@ -435,7 +436,7 @@ func checkArgs(a *Annotation, s *annotationSpec, diags *Diagnostics) {
 		}
 	}
 	if hasAlternative := s.alternative != "" && a.Arg(s.alternative) != nil; n < len(s.positional) && !hasAlternative && !a.Broken() {
-		diags.Add(CodeValue, a.Pos, a.Width(), "@%s is missing its %s argument", a.Name, s.positional[n].Name).WithHint("write @%s(\"…\")", a.Name)
+		diags.AddAt(CodeValue, a, "@%s is missing its %s argument", a.Name, s.positional[n].Name).WithHint("write @%s(\"…\")", a.Name)
 	}
 }
 
@@ -457,16 +458,7 @@ func keyNames(keys []Key) []string {
 	return out
 }
 
-func joinNames(names []string) string {
-	if len(names) == 0 {
-		return "none"
-	}
-	out := names[0]
-	for _, n := range names[1:] {
-		out += ", " + n
-	}
-	return out
-}
+func joinNames(names []string) string { return cmp.Or(strings.Join(names, ", "), "none") }
 
 func orElse(s, fallback string) string {
 	if s != "" {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -54,7 +55,7 @@ func standIn(s *Expr) (*expr.Node, error) {
 
 // Combine returns a call whose arguments are known to fit. It panics if they do not.
 func Combine(at int, name string, result types.Type, args ...*Expr) *Expr {
-	c, _ := registry.Resolve(name, mapAll(args, func(s *Expr) types.Type { return VisibleType(s.Type) }), result)
+	c, _ := registry.Resolve(name, slicesx.Map(args, func(s *Expr) types.Type { return VisibleType(s.Type) }), result)
 	s, err := NewCall(at, c, args)
 	if err != nil {
 		panic(fmt.Sprintf("logical: %s of %v: %v", name, c.Args, err))

@@ -103,13 +103,13 @@ func ElementOf(t types.Type) types.Type {
 
 // ListOf is types.List, but keeps how the elements are stored.
 func ListOf(element types.Type) types.Type {
-	shape := plan.Shape{Field: plan.Field{Type: plan.List}, Of: []plan.Shape{ShapeOf(element)}}
+	shape := plan.Shape{Type: plan.List, Of: []plan.Shape{ShapeOf(element)}}
 	return HeldIn(types.List(OrInt(element)), shape, IsSampled(element))
 }
 
 // StructOf is types.Struct, but keeps how the members are stored.
 func StructOf(members []types.Member) types.Type {
-	shape := plan.Shape{Field: plan.Field{Type: plan.Struct}}
+	shape := plan.Shape{Type: plan.Struct}
 	for _, m := range members {
 		part := ShapeOf(m.Type)
 		part.Name = m.Name

@@ -1,6 +1,6 @@
 package logical
 
-import "slices"
+import "github.com/runink/runink/internal/slicesx"
 
 // ColumnSet is a set of columns that keeps their order, so that a query always gives the same steps.
 type ColumnSet struct {
@@ -28,7 +28,7 @@ func (set *ColumnSet) Add(columns ...*Column) {
 
 // Among returns those of the columns that are in the set.
 func (set *ColumnSet) Among(columns []*Column) []*Column {
-	return slices.DeleteFunc(slices.Clone(columns), func(c *Column) bool { return !set.Has[c] })
+	return slicesx.Filter(columns, func(c *Column) bool { return set.Has[c] })
 }
 
 // Covers reports whether the set has all columns that s reads.

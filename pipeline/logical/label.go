@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 )
@@ -25,7 +26,7 @@ func (s *Expr) Label() string {
 	case s.Size > maxRevisited:
 		return "…"
 	}
-	args := mapAll(s.Args, (*Expr).Label)
+	args := slicesx.Map(s.Args, (*Expr).Label)
 	switch name := s.Call.Name; {
 	case s.Op == OpAnd || s.Op == OpOr:
 		return "(" + strings.Join(args, " "+strings.ToUpper(name[1:])+" ") + ")"
@@ -40,5 +41,5 @@ func (s *Expr) Label() string {
 
 // LabelOfAll returns the Label of a conjunction.
 func LabelOfAll(conditions []*Expr) string {
-	return strings.Join(mapAll(conditions, (*Expr).Label), " AND ")
+	return strings.Join(slicesx.Map(conditions, (*Expr).Label), " AND ")
 }

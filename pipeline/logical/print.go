@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -99,7 +100,7 @@ func (p Printer) CallText(c Result) string {
 	if strings.Contains(c.Function, "(") {
 		return registry.Body(c.Function).Fill(len(c.Args), func(i int) string { return p.Text(c.Args[i]) })
 	}
-	return c.Function + "(" + strings.Join(mapAll(c.Args, p.Text), ", ") + ")"
+	return c.Function + "(" + strings.Join(slicesx.Map(c.Args, p.Text), ", ") + ")"
 }
 
 // Settings holds the choices on which the meaning of a query, or the form of its plan, depends.

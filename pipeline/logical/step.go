@@ -1,6 +1,7 @@
 package logical
 
 import (
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 )
@@ -49,6 +50,6 @@ func StepNode(s *Expr, nameOf func(*Column) string) *expr.Node {
 	if s.Op == OpColumn {
 		n.Name = nameOf(s.Column)
 	}
-	n.Args = mapAll(s.Args, func(arg *Expr) *expr.Node { return StepNode(arg, nameOf) })
+	n.Args = slicesx.Map(s.Args, func(arg *Expr) *expr.Node { return StepNode(arg, nameOf) })
 	return &n
 }

@@ -1,6 +1,11 @@
 package logical
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/slicesx"
+)
 
 // maxRevisited is the size up to which a traversal does not remember the nodes that it has seen.
 const maxRevisited = 256
@@ -12,9 +17,7 @@ func Memoized[T any](f func(s *Expr, recur func(*Expr) T) T) (visit func(*Expr) 
 		if s.Size <= maxRevisited {
 			return f(s, visit)
 		}
-		if results == nil {
-			results = map[*Expr]T{}
-		}
+		mapsx.Init(&results)
 		if _, ok := results[s]; !ok {
 			results[s] = f(s, visit)
 		}
@@ -79,7 +82,7 @@ func (s *Expr) Rewrite(f func(*Expr) *Expr) *Expr {
 			return s
 		}
 		c := *s
-		c.SetArgs(mapAll(s.Args, rewrite))
+		c.SetArgs(slicesx.Map(s.Args, rewrite))
 		return &c
 	})(s)
 }
@@ -103,12 +106,4 @@ func Replacing(from, to []*Column) func(*Expr) *Expr {
 		}
 		return nil
 	}
-}
-
-func mapAll[From, To any](list []From, f func(From) To) []To {
-	out := make([]To, len(list))
-	for i, s := range list {
-		out[i] = f(s)
-	}
-	return out
 }

@@ -3,11 +3,11 @@ package lsp
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
@@ -72,7 +72,7 @@ func (d *document) hover(offset int) string {
 }
 
 func named(fields []plan.Field, name string) []plan.Field {
-	return slices.DeleteFunc(slices.Clone(fields), func(f plan.Field) bool { return !strings.EqualFold(f.Name, name) })
+	return slicesx.Filter(fields, func(f plan.Field) bool { return strings.EqualFold(f.Name, name) })
 }
 
 // columnList returns a code block with a line for each column.

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -217,10 +218,7 @@ func (d *Dataset) addColumn(n *yaml.Node, seen map[string]bool) error {
 	}
 	seen[f.Name], d.Fields = true, append(d.Fields, f)
 	if m := prop.documentation(); len(m.Tags)+len(m.Terms) > 0 {
-		if d.About.Columns == nil {
-			d.About.Columns = map[string]plan.Documentation{}
-		}
-		d.About.Columns[f.Name] = plan.Documentation{Tags: m.Tags, Terms: m.Terms}
+		mapsx.Set(&d.About.Columns, f.Name, plan.Documentation{Tags: m.Tags, Terms: m.Terms})
 	}
 	return nil
 }

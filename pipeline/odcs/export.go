@@ -4,17 +4,16 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -96,7 +95,7 @@ func Export(d Dataset, version int, pipelineType func(typ string) string) ([]byt
 	return b.Bytes(), nil
 }
 
-var integerType = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^u?int(8|16|32|64)?$`) })
+var integerType = lazyregexp.New(`^u?int(8|16|32|64)?$`)
 
 func (e *exportedElement) setType(f *plan.Field, typ string) {
 	e.Options = map[string]any{}

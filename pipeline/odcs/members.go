@@ -5,13 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
-	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/data/member"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -136,8 +135,8 @@ func supportedSpec(p property) (spec *member.Spec, dropped []error) {
 	if err != nil {
 		return &member.Spec{Name: p.column(), Type: "object", Required: p.Required}, []error{err}
 	}
-	for _, key := range slices.Sorted(maps.Keys(options)) {
-		p.Options[key] = options[key]
+	for key, value := range mapsx.Sorted(options) {
+		p.Options[key] = value
 		if wider, err := specOf(p); err != nil {
 			dropped = append(dropped, err)
 			delete(p.Options, key)

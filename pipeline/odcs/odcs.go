@@ -6,16 +6,15 @@ package odcs
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -153,9 +152,7 @@ var logicalTypes = map[string]plan.Field{
 }
 
 // decimalType matches the physical types that mark a number as exact.
-var decimalType = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?i)^(?:decimal|numeric)\(\s*(\d+)\s*,\s*(\d+)\s*\)$`)
-})
+var decimalType = lazyregexp.New(`(?i)^(?:decimal|numeric)\(\s*(\d+)\s*,\s*(\d+)\s*\)$`)
 
 // precision returns the arguments of an exact number's physical type. digits is -1 if they are too large to parse.
 func (p *property) precision() (digits, scale int, isDecimal bool) {

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -33,10 +34,7 @@ func ErrorIn(b *plan.Block, p *plan.Plan, err error) error {
 
 // BlockLocation returns the source location of a block for messages, such as "flights.dsl:12:3".
 func BlockLocation(b *plan.Block, p *plan.Plan) string {
-	file := b.Pos.File
-	if file == "" {
-		file = p.Source
-	}
+	file := cmp.Or(b.Pos.File, p.Source)
 	if b.Pos.Line == 0 {
 		return file
 	}

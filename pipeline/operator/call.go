@@ -17,7 +17,6 @@ import (
 // Call is one use of a step in a .dsl file, as seen by Def.Check during compilation.
 type Call struct {
 	Compiler
-	Name  string // the block's name
 	Head  *lang.Annotation
 	Diags *lang.Diagnostics
 	// In holds the input columns, stripped of their contract metadata. It is nil if the columns could not be
@@ -119,7 +118,7 @@ func (c *Call) CopyInput() []plan.Field {
 
 // ErrorAt reports an error at the position of v.
 func (c *Call) ErrorAt(code lang.Code, v lang.Value, format string, args ...any) *lang.Diagnostic {
-	return c.Diags.Add(code, v.At(0), max(len(v.Text), 1), format, args...)
+	return c.Diags.AddAtText(code, v, format, args...)
 }
 
 var errReported = errors.New("already reported")
@@ -165,7 +164,7 @@ func TakeOption(args *[]*lang.Arg, key string) *lang.Arg {
 func (c *Call) CheckNewName(a *lang.Arg) bool {
 	valid := a.Key != "" && (a.Key[0] < '0' || a.Key[0] > '9') && strings.Trim(a.Key, "abcdefghijklmnopqrstuvwxyz0123456789_") == ""
 	if !a.Column && !valid {
-		c.Diags.Add(lang.CodeValue, a.KeyPos, len(a.Key), "%q is not a valid field name", a.Key).
+		c.Diags.AddAtKey(lang.CodeValue, a, "%q is not a valid field name", a.Key).
 			WithHint("put the name in backquotes, `%s`=…, or use only lower-case letters, digits and _", a.Key)
 	}
 	return a.Column || valid
@@ -189,7 +188,7 @@ const maxSpan = 3650 * 24 * time.Hour
 func Span(diags *lang.Diagnostics, key string, v lang.Value, minimum time.Duration) time.Duration {
 	d, err := rule.Duration(v.Text)
 	if err != nil || d < minimum || d > maxSpan || d < -maxSpan {
-		diags.Add(lang.CodeValue, v.Pos, v.Width(), "%s= must be a duration between %s and 3650d, not %q", key, max(minimum, -maxSpan), v.Text).WithHint("use a number and a unit, such as 10s, 5m, 1h or 7d")
+		diags.AddAt(lang.CodeValue, v, "%s= must be a duration between %s and 3650d, not %q", key, max(minimum, -maxSpan), v.Text).WithHint("use a number and a unit, such as 10s, 5m, 1h or 7d")
 		return max(minimum, time.Second)
 	}
 	return d
@@ -208,7 +207,7 @@ func (c *Call) Windowed(fields []plan.Field) []plan.Field {
 	c.Step.Timed = c.Window
 	for _, f := range c.Window.WindowFields() {
 		if plan.FieldIndex(fields, f.Name) >= 0 {
-			c.Diags.Add(lang.CodeDuplicate, c.Head.Pos, c.Head.Width(), "the window adds column %q, which already exists", f.Name).WithHint("rename the existing column before this step")
+			c.Diags.AddAt(lang.CodeDuplicate, c.Head, "the window adds column %q, which already exists", f.Name).WithHint("rename the existing column before this step")
 		}
 		if f.Type == "time" && plan.FieldIndex(c.In, c.WindowTime) >= 0 {
 			c.SetLineage(f.Name, c.WindowTime)

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Host is where the child processes of a slice's steps run. It outlives operators, because each task has its own
@@ -27,9 +28,7 @@ type Host struct {
 func Shared[T io.Closer](h *Host, block string, create func() T) T {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.shared == nil {
-		h.shared = map[string]io.Closer{}
-	}
+	mapsx.Init(&h.shared)
 	if h.shared[block] == nil {
 		h.shared[block] = create()
 	}

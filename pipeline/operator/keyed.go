@@ -124,7 +124,7 @@ type Field struct {
 
 // NewKeyed returns the Keyed for a step that has a plan.Timed.
 func NewKeyed(s *Setup) (*Keyed, error) {
-	k := &Keyed{Setup: s, Timed: s.Block.Step.Timed, Clock: Clock{Now: NoTime}, Buffered: state.Never}
+	k := &Keyed{Setup: s, Timed: s.Block.Step.Timed, Now: NoTime, Buffered: state.Never}
 	for input, t := range k.Timed.Times[:min(len(k.Timed.Times), len(s.Block.In))] {
 		indexes, err := Columns(s.In(input), t.Column)
 		if err != nil {

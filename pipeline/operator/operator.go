@@ -11,10 +11,10 @@ package operator
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 
 	"github.com/runink/runink/internal/data/annotation"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
@@ -195,7 +195,7 @@ func KeepValid(out Output, b *vector.Batch, errs []error, buffer *vector.Batch) 
 	if err := RejectEach(out, b, errs); err != nil {
 		return nil, err
 	}
-	valid := slices.DeleteFunc(slices.Clone(vector.Rows(b.Len)), func(row int32) bool { return errs[row] != nil })
+	valid := slicesx.Without(vector.Rows(b.Len), func(row int32) bool { return errs[row] != nil })
 	return buffer.Keep(b, valid, nil), nil
 }
 

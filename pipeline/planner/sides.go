@@ -2,9 +2,9 @@ package planner
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/logical/rules"
 	"github.com/runink/runink/pipeline/operator"
@@ -60,7 +60,7 @@ func streamSource(e *Edge, exclusive bool) *Block {
 		if b.Kind == plan.KindSource {
 			return b
 		}
-		streams := slices.DeleteFunc(slices.Clone(b.Inputs), func(in *Edge) bool { return in.Input != 0 })
+		streams := slicesx.Without(b.Inputs, func(in *Edge) bool { return in.Input != 0 })
 		if b.Step.IsBlocking() || len(streams) != 1 {
 			break
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/lang"
 )
 
@@ -56,7 +57,7 @@ func (p *Project) Select(selectors ...string) ([]*Pipeline, error) {
 			isSelected[x] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(p.order), func(x *Pipeline) bool { return !isSelected[x] }), nil
+	return slicesx.Filter(p.order, func(x *Pipeline) bool { return isSelected[x] }), nil
 }
 
 func addReachable(to map[*Pipeline]bool, from []*Pipeline, neighbours func(*Pipeline) []*Pipeline) {

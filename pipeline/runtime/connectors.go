@@ -8,12 +8,13 @@ import (
 	"errors"
 	"io"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine"
@@ -62,11 +63,11 @@ func (s *slice) setListings(o *connect.Connectors) error {
 
 // openConnectorSources adds the sources that are read through a connector to job.
 func (s *slice) openConnectorSources(job *engine.Job, o *connect.Connectors) error {
-	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == job.Slice })
-	if at < 0 {
+	planned := s.plan.FindSlice(job.Slice)
+	if planned == nil {
 		return nil // the engine reports the unknown slice
 	}
-	for _, name := range s.plan.Slices[at].Blocks {
+	for _, name := range planned.Blocks {
 		b := s.plan.Find(name)
 		if b.Kind != plan.KindSource || b.Connector == nil || job.Inputs[name] != nil {
 			continue
@@ -206,9 +207,7 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 				return nil, errors.Join(err, serr)
 			}
 		}
-		select {
-		case <-time.After(s.spec.TimeScale.Apply(publishRetryDelay)):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, s.spec.TimeScale.Apply(publishRetryDelay)) != nil {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -244,7 +243,7 @@ func (s *slice) finishPublication(r *files.Refusal) (*slicechan.Done, error) {
 			return nil, &operator.BlockError{Block: out.Block, Err: err}
 		}
 		counts[out.Block] = engine.CountOf(count)
-		done.Parts = append(done.Parts, slicechan.Part{Block: out.Block, Rows: count.Out, Bytes: count.Bytes, Digest: "sha256:" + hex.EncodeToString(sum.Sum(nil))})
+		done.Parts = append(done.Parts, slicechan.Part{Block: out.Block, Rows: count.Out, Bytes: count.Bytes, Digest: blobdir.Digest(sum)})
 	}
 	done.Counts = wireCounts(counts, nil)
 	return done, nil

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"net"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -18,11 +16,11 @@ import (
 // denies a connection, the slice fails, because every other row would fail the same way and the run must report the
 // cause.
 func (s *slice) enableEgress(env *engine.Env, fail context.CancelCauseFunc) error {
-	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == plannedName(s.spec) })
-	if at < 0 {
+	planned := s.plan.FindSlice(plannedName(s.spec))
+	if planned == nil {
 		return nil // the engine reports the unknown slice
 	}
-	addresses, err := env.Egress(&s.plan.Slices[at])
+	addresses, err := env.Egress(planned)
 	if err != nil || len(addresses) == 0 {
 		return err
 	}

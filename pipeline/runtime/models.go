@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -36,9 +35,9 @@ func (b Bundle) localModels(secrets map[string]string, state string) llm.Session
 
 // models returns the session for the slice's @llm step, which connects through the node.
 func (s *slice) models() (llm.Session, error) {
-	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == plannedName(s.spec) })
-	if s.cfg.Models == nil || s.spec.Egress == 0 || at < 0 ||
-		!slices.ContainsFunc(s.plan.Slices[at].Blocks, func(name string) bool { return s.plan.Find(name).UsesLLM() }) {
+	planned := s.plan.FindSlice(plannedName(s.spec))
+	if s.cfg.Models == nil || s.spec.Egress == 0 || planned == nil ||
+		!slices.ContainsFunc(planned.Blocks, func(name string) bool { return s.plan.Find(name).UsesLLM() }) {
 		return noModels{}, nil
 	}
 	dial, err := dialerFromDup(s.spec.Egress)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/wake"
 )
 
 // outbox assigns sequence numbers to the messages that a slice sends to its node, and keeps each message until it is
@@ -110,10 +111,7 @@ func (o *outbox) listen(stop func(reason error)) {
 				o.setWorkers(o.workers)
 			}
 			o.workersMu.Unlock()
-			select {
-			case o.hasWorkers <- struct{}{}:
-			default:
-			}
+			wake.Up(o.hasWorkers)
 		case d.Transfer != nil:
 			o.transfers.handleMessage(d)
 		case d.Token != nil:

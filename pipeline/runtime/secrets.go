@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -50,11 +49,11 @@ func deliverSecrets(p *plan.Plan, values map[string][]byte) (s *localSecrets, er
 		v, ok := values[x.Path]
 		switch {
 		case !ok && !x.Auth:
-			return nil, errs.E(errs.NotFound, op, "secret %q has no value", x.Path).At(formatPos(x.Pos)).
+			return nil, errs.E(errs.NotFound, op, "secret %q has no value", x.Path).At(x.Pos.Place()).
 				WithHint("pass it with runink run --local --secret %s=@FILE", x.Path)
 		case x.Env != "" && bytes.IndexByte(v, 0) >= 0:
 			return nil, errs.E(errs.Invalid, op, "secret %q contains a NUL byte, so it cannot be stored in environment variable %s", x.Path, x.Env).
-				At(formatPos(x.Pos)).WithHint("write as=\"file\"")
+				At(x.Pos.Place()).WithHint("write as=\"file\"")
 		}
 	}
 	defer func() {
@@ -135,11 +134,4 @@ func tmpfsDir() string {
 		}
 	}
 	return ""
-}
-
-func formatPos(p plan.Pos) string {
-	if p.File == "" {
-		return ""
-	}
-	return p.File + ":" + strconv.Itoa(p.Line) + ":" + strconv.Itoa(p.Col)
 }

@@ -141,7 +141,7 @@ func receiveSpec(conn *slicechan.Conn) (*slicechan.Spec, error) {
 const maxMessage = 16 << 10
 
 func failOf(err error) *slicechan.Fail {
-	f := &slicechan.Fail{Kind: errs.KindOf(err).String(), Message: err.Error(), Hint: errs.HintOf(err)}
+	f := slicechan.FailWith(err)
 	if be, ok := errors.AsType[*operator.BlockError](err); ok {
 		f.Block = be.Block
 		f.Kind = errs.KindOf(be.Err).String()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"math"
-	"slices"
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
@@ -33,11 +32,11 @@ func (s *slice) openStream(ctx context.Context, member int, o *connect.Connector
 	if err := errors.Join(json.NewDecoder(io.NewSectionReader(f, 0, math.MaxInt64)).Decode(&stream.Start), f.Close()); err != nil {
 		return nil, errs.E(errs.Corrupt, "read the last checkpoint", "%w", err)
 	}
-	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == slice })
-	if at < 0 {
+	planned := s.plan.FindSlice(slice)
+	if planned == nil {
 		return stream, nil // the engine reports the unknown slice
 	}
-	for _, name := range s.plan.Slices[at].Blocks {
+	for _, name := range planned.Blocks {
 		if b := s.plan.Find(name); b.IsStreaming() && b.Flow.AtLeastOnce && b.Connector != nil {
 			if stream.Direct[name], err = s.publisher(stream, b, o, env); err != nil {
 				return nil, err

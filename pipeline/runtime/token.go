@@ -2,13 +2,11 @@ package runtime
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pause"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
 )
@@ -16,11 +14,11 @@ import (
 // enableTokens lets the slice's step request its tokens. If a token cannot be obtained, the slice fails. Otherwise
 // the step would reject every row for a reason that has nothing to do with the row.
 func (s *slice) enableTokens(ctx context.Context, env *engine.Env, fail context.CancelCauseFunc) error {
-	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == plannedName(s.spec) })
-	if at < 0 {
+	planned := s.plan.FindSlice(plannedName(s.spec))
+	if planned == nil {
 		return nil // the engine reports the unknown slice
 	}
-	audiences, err := env.Audiences(&s.plan.Slices[at])
+	audiences, err := env.Audiences(planned)
 	if err != nil || len(audiences) == 0 {
 		return err
 	}

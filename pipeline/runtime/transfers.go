@@ -98,7 +98,7 @@ func (l *transferLink) Get(ctx context.Context, object, offset int64, into []byt
 		err := l.transfer(ctx, slicechan.TransferRequest{Scratch: req}, func(pipe *os.File) error {
 			_, err := io.ReadFull(pipe, into)
 			isFilled = err == nil
-			if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) { // The next message says what to do.
+			if errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF) { // The next message says what to do.
 				return nil
 			}
 			return err

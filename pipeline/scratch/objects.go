@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 // ObjectStore holds numbered objects for one process. Its methods wait while the store is unavailable, and are safe
@@ -149,10 +150,7 @@ func (s *ObjectSpace) release(o *object) {
 		return
 	}
 	s.freed = append(s.freed, o.number)
-	select {
-	case s.anyFreed <- struct{}{}:
-	default:
-	}
+	wake.Up(s.anyFreed)
 }
 
 // evict removes pages from memory until the cache can take n more.

@@ -69,10 +69,7 @@ func (s *sharedSpace) freeBlocks(blocks []uint32) error {
 		return nil
 	}
 	s.free, s.holes, s.blockCount = nil, nil, 0
-	if err := s.file.Truncate(0); err != nil {
-		return errs.E(errs.Internal, "release temporary files", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "release temporary files", s.file.Truncate(0))
 }
 
 // discardBlock releases a block of an open file. Its space goes to the file system if that is possible, because other

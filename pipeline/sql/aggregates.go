@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -146,7 +147,7 @@ type aggregateBinder struct {
 
 // aggregateOf binds a call of an aggregate function, apart from its window.
 func (e *exprBinder) aggregateOf(f *syntax.Call, name string) *callBuilder {
-	a := &aggregateBinder{callBuilder: callBuilder{function: aggregateFunctions[name], nullable: name != "count"}, Settings: e.Settings, name: name, at: f.Pos(), order: e.orderings(f.OrderBy)}
+	a := &aggregateBinder{function: aggregateFunctions[name], nullable: name != "count", Settings: e.Settings, name: name, at: f.Pos(), order: e.orderings(f.OrderBy)}
 	if name == "count" && f.Distinct && len(f.Args) == 1 && len(rowValues(f.Args[0])) > 1 {
 		a.values, a.typ = e.row(f.Args[0]), types.Int64
 	} else {
@@ -155,7 +156,7 @@ func (e *exprBinder) aggregateOf(f *syntax.Call, name string) *callBuilder {
 		a.checkTypes()
 	}
 	if name == "count" && f.Distinct {
-		a.values = mapAll(a.values, keyOf)
+		a.values = slicesx.Map(a.values, keyOf)
 	}
 	a.addValues(a.values...)
 	if f.Distinct {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -18,7 +19,7 @@ func joinAsOf(j *syntax.Join, left, right logical.Relation, conditions []*logica
 		conditions[last] = compare(at, ">=", conditions[last].Args[0], conditions[last].Args[1])
 	}
 	leftColumns, rightColumns := logical.SetOf(logical.Outputs(left)), logical.SetOf(logical.Outputs(right))
-	others := slices.DeleteFunc(slices.Clone(conditions), func(c *logical.Expr) bool { return joinKeys(c, leftColumns, rightColumns) != nil })
+	others := slicesx.Without(conditions, func(c *logical.Expr) bool { return joinKeys(c, leftColumns, rightColumns) != nil })
 	if len(others) != 1 || !slices.Contains([]string{"<", "<=", ">", ">="}, logical.Infix(others[0])) || joinKeys(others[0].With(logical.OpEqual), leftColumns, rightColumns) == nil {
 		fail(at, "write ON t.symbol = p.symbol AND t.at >= p.at", "the condition of an ASOF join must compare its sides with equalities and one inequality")
 	}

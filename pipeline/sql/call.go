@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -43,9 +44,9 @@ func describeFunction(name string) string {
 
 // resolve returns the overload for some arguments, or nil, and the arguments in the form that it needs.
 func resolve(name string, result types.Type, args []*logical.Expr) (*registry.Call, []*logical.Expr) {
-	c, ok := registry.Resolve(name, mapAll(args, argumentType), logical.VisibleType(result))
+	c, ok := registry.Resolve(name, slicesx.Map(args, argumentType), logical.VisibleType(result))
 	if !ok || c.Body == "" && name != registry.Cast && slices.ContainsFunc(args, hidesOrder) {
-		if parsed := mapAll(args, withLogicalType); !slices.Equal(parsed, args) {
+		if parsed := slicesx.Map(args, withLogicalType); !slices.Equal(parsed, args) {
 			return resolve(name, result, parsed)
 		}
 		return nil, args
@@ -121,7 +122,7 @@ func mismatch(at offset, what string, args ...*logical.Expr) {
 	if len(args) == 0 {
 		fail(at, seeFunctions, "%s needs arguments", what)
 	}
-	names := mapAll(args, func(a *logical.Expr) string { return typeName(a.Type) })
+	names := slicesx.Map(args, func(a *logical.Expr) string { return typeName(a.Type) })
 	fail(at, hint, "%s is not defined for %s", what, strings.Join(names, " and "))
 }
 

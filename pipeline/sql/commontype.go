@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 )
@@ -48,7 +49,7 @@ func adaptAll(list []*logical.Expr) []*logical.Expr {
 	if typ == types.Null {
 		return list
 	}
-	return mapAll(list, func(s *logical.Expr) *logical.Expr { return adaptTo(s, typ) })
+	return slicesx.Map(list, func(s *logical.Expr) *logical.Expr { return adaptTo(s, typ) })
 }
 
 // ownTypeOf returns the common type of the values that have a type of their own. It skips those that do not fit the
@@ -82,7 +83,7 @@ func unify(at offset, what string, list ...*logical.Expr) ([]*logical.Expr, type
 			mismatch(at, what, list...)
 		}
 	}
-	return mapAll(list, func(s *logical.Expr) *logical.Expr { return convert(s, typ) }), typ
+	return slicesx.Map(list, func(s *logical.Expr) *logical.Expr { return convert(s, typ) }), typ
 }
 
 // typeAmong returns the type of s, except that an integer literal does not make a UBIGINT signed.

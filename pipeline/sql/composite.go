@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -54,7 +55,7 @@ func (e *exprBinder) aggregateOrWindow(f *syntax.Call, name string) *logical.Exp
 func (e *exprBinder) percentiles(f syntax.Call, name string) *logical.Expr {
 	last := len(f.Args) - 1
 	f.Args = slices.Clone(f.Args)
-	values := mapAll(writtenFractions(f.Args[last]), func(fraction syntax.Expr) *logical.Expr {
+	values := slicesx.Map(writtenFractions(f.Args[last]), func(fraction syntax.Expr) *logical.Expr {
 		e.countRelation(f.Pos()) // The other arguments are bound again.
 		f.Args[last] = fraction
 		return e.aggregateOrWindow(&f, name)
@@ -64,8 +65,8 @@ func (e *exprBinder) percentiles(f syntax.Call, name string) *logical.Expr {
 
 func (e *exprBinder) boundWindow(w syntax.Window) *syntax.Window {
 	bind := func(n syntax.Expr) syntax.Expr { return &bound{n, e.bindKey(n)} }
-	w.PartitionBy = mapAll(w.PartitionBy, bind)
-	w.OrderBy = mapAll(w.OrderBy, func(by syntax.Ordering) syntax.Ordering {
+	w.PartitionBy = slicesx.Map(w.PartitionBy, bind)
+	w.OrderBy = slicesx.Map(w.OrderBy, func(by syntax.Ordering) syntax.Ordering {
 		by.Value = bind(by.Value)
 		return by
 	})
@@ -140,7 +141,7 @@ func (e *exprBinder) argumentBinder(f *syntax.Call) *exprBinder {
 
 // aggregateOfValues binds a call that has the clauses of f, with another function and other arguments.
 func (e *exprBinder) aggregateOfValues(f syntax.Call, name string, values ...*logical.Expr) *logical.Expr {
-	f.Args = mapAll(values, func(s *logical.Expr) syntax.Expr { return &bound{f.Args[0], s} })
+	f.Args = slicesx.Map(values, func(s *logical.Expr) syntax.Expr { return &bound{f.Args[0], s} })
 	return e.engineAggregate(&f, name)
 }
 

@@ -1,13 +1,13 @@
 package sql
 
 import (
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -64,7 +64,7 @@ func (e *exprBinder) withFiniteTimes(function string, args []*logical.Expr) []*l
 	if !registry.NeedsFiniteTimes(function) {
 		return args
 	}
-	return mapAll(args, nullIfInfinite)
+	return slicesx.Map(args, nullIfInfinite)
 }
 
 // timeFunction binds the functions of times that depend on a literal, or on whether a timestamp has a zone.
@@ -73,7 +73,7 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	case (name == "extract" || name == "date_trunc" || name == "date_diff") && n > 1 && args[0].Op != logical.OpText:
 		return byComputedPart(at, name, args)
 	case (name == "to_date" || name == "to_timestamp") && n == 2:
-		args = mapAll(args, unpadded)
+		args = slicesx.Map(args, unpadded)
 		if c, _ := resolve(name, types.Null, args); c != nil { // A mismatch is reported under the written name.
 			return call(at, "$parse_"+strings.TrimPrefix(name, "to_"), args...)
 		}
@@ -119,7 +119,7 @@ func timeFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 	return nil
 }
 
-var datePatterns = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)[ydqw]|mm|mon`) })
+var datePatterns = lazyregexp.New(`(?i)[ydqw]|mm|mon`)
 
 func withUnitOf(source, timestamp *logical.Expr) *logical.Expr {
 	t := timestamp.Type

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 )
@@ -30,7 +31,7 @@ type decorrelator struct {
 
 // domain returns the distinct values of the parameters, in new columns.
 func (d *decorrelator) domain() (logical.Relation, []*logical.Column) {
-	copied, values := logical.Extend(d.outer, mapAll(logical.Refs(d.at, d.parameters...), asKey)...)
+	copied, values := logical.Extend(d.outer, slicesx.Map(logical.Refs(d.at, d.parameters...), asKey)...)
 	return &logical.Aggregate{In: copied, Keys: values, At: d.at}, values
 }
 

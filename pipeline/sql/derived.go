@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -98,7 +99,7 @@ func (e *exprBinder) namedGroups(f *syntax.Call) *logical.Expr {
 // firstFormat parses a time with the first format that fits.
 func firstFormat(at offset, name string, text *logical.Expr, formats []*logical.Expr) *logical.Expr {
 	last := len(formats) - 1
-	attempts := mapAll(formats[:last], func(format *logical.Expr) *logical.Expr {
+	attempts := slicesx.Map(formats[:last], func(format *logical.Expr) *logical.Expr {
 		return scalarCall(at, "try_strptime", []*logical.Expr{text, format})
 	})
 	return coalesce(at, append(attempts, scalarCall(at, name, []*logical.Expr{text, formats[last]}))...)

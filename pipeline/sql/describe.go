@@ -2,6 +2,7 @@ package sql
 
 import (
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -32,7 +33,7 @@ func (b *binder) describe(d *syntax.Describe, outer *scope, with *withQuery) que
 	numbers := b.series(at, int64(len(rows)))
 	var values []*logical.Expr
 	for i := range rows[0] {
-		values = append(values, pick(logical.ColumnRef(numbers.Number, at), 0, mapAll(rows, func(row []target) *logical.Expr { return row[i].value })))
+		values = append(values, pick(logical.ColumnRef(numbers.Number, at), 0, slicesx.Map(rows, func(row []target) *logical.Expr { return row[i].value })))
 	}
 	rel := logical.NewJoin(at, logical.InnerJoin, numbers, &logical.Aggregate{In: q.rel, Calls: g.calls, At: at})
 	rel, columns := logical.Extend(&logical.Order{In: rel, Keys: []logical.SortKey{{Column: numbers.Number}}, At: at}, values...)
@@ -42,7 +43,7 @@ func (b *binder) describe(d *syntax.Describe, outer *scope, with *withQuery) que
 // summarize returns the statistics of a column under DuckDB's names, and adds their aggregates to g.
 func (b *binder) summarize(place syntax.At, c *logical.Column, g *grouping, rows *logical.Expr) []target {
 	at := place.Pos()
-	e := &exprBinder{binder: b, scope: &scope{columns: []namedColumn{{output: output{name: "x", column: c}}}}, grouping: g}
+	e := &exprBinder{binder: b, scope: &scope{columns: []namedColumn{{name: "x", column: c}}}, grouping: g}
 	x := &syntax.Name{At: place, Path: []syntax.Ident{{Name: "x", Spelling: "x"}}}
 	statistic := func(applies bool, name string, args ...syntax.Expr) *logical.Expr {
 		if !applies {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -20,7 +21,7 @@ func (e *exprBinder) castExpr(n *syntax.Cast) *logical.Expr {
 			return retyped(makeList(list.Pos(), nil, logical.ElementOf(to)), to)
 		}
 		// The elements may have no common type.
-		return makeList(list.Pos(), mapAll(list.Elements, func(x syntax.Expr) *logical.Expr {
+		return makeList(list.Pos(), slicesx.Map(list.Elements, func(x syntax.Expr) *logical.Expr {
 			return checkedCast(e.bind(withMemberCasts(x, n.Type.Of[0], n.Try)), logical.ElementOf(to))
 		}), logical.ElementOf(to))
 	}
@@ -147,7 +148,7 @@ func withMemberCasts(x syntax.Expr, t *syntax.Type, isTry bool) syntax.Expr {
 		return x
 	}
 	f = new(*f)
-	f.Args = mapAll(f.Args, func(arg syntax.Expr) syntax.Expr {
+	f.Args = slicesx.Map(f.Args, func(arg syntax.Expr) syntax.Expr {
 		m, ok := arg.(*syntax.NamedArg)
 		if !ok {
 			return arg

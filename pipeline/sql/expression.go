@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -56,11 +57,7 @@ func (e *exprBinder) in(clause string) *exprBinder {
 }
 
 func (e *exprBinder) bindAll(nodes []syntax.Expr) []*logical.Expr {
-	list := make([]*logical.Expr, len(nodes))
-	for i, n := range nodes {
-		list[i] = e.bind(n)
-	}
-	return list
+	return slicesx.Map(nodes, e.bind)
 }
 
 func (e *exprBinder) bind(node syntax.Expr) *logical.Expr {
@@ -266,7 +263,7 @@ func (e *exprBinder) param(at offset, name string) *logical.Expr {
 			return parameter(name, types.Timestamp, at)
 		} else if p.Name == name {
 			typ := cmp.Or(map[string]string{"int": "int64", "float": "float64"}[p.Type], p.Type, "string")
-			return parameter(name, typeOfShape(plan.Shape{Field: plan.Field{Type: typ}}), at)
+			return parameter(name, typeOfShape(plan.Shape{Type: typ}), at)
 		}
 	}
 	fail(at, suggest(name, "parameters", known), "unknown parameter %q", name)
@@ -311,7 +308,7 @@ func negatedIf(negate bool, s *logical.Expr) *logical.Expr {
 }
 
 func (e *exprBinder) connective(n *syntax.Logical) *logical.Expr {
-	args := mapAll(e.bindAll(n.Args), func(s *logical.Expr) *logical.Expr { return condition(strings.ToUpper(n.Op), s) })
+	args := slicesx.Map(e.bindAll(n.Args), func(s *logical.Expr) *logical.Expr { return condition(strings.ToUpper(n.Op), s) })
 	if n.Op == "and" {
 		return logical.And(args...)
 	}

@@ -1,10 +1,10 @@
 package sql
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 )
@@ -70,7 +70,7 @@ func (b *binder) inFloats(at offset, value *logical.Expr, list []*logical.Expr) 
 	if common == types.Null || value.Type == types.Float64 {
 		return nil
 	}
-	tests := mapAll(apart, func(s *logical.Expr) *logical.Expr { return b.comparison(at, "=", value, s) })
+	tests := slicesx.Map(apart, func(s *logical.Expr) *logical.Expr { return b.comparison(at, "=", value, s) })
 	if len(together) == 0 {
 		return logical.Or(tests...)
 	}
@@ -79,13 +79,13 @@ func (b *binder) inFloats(at offset, value *logical.Expr, list []*logical.Expr) 
 	if value.Type.IsExact() && !b.roundsToReal() {
 		tested = toFloat(value, types.Float64)
 	}
-	return logical.Or(append(tests, in(at, tested, mapAll(together, convert)))...)
+	return logical.Or(append(tests, in(at, tested, slicesx.Map(together, convert)))...)
 }
 
 // commonFloat returns DOUBLE if list contains one, or else REAL if it contains one. It returns Null if list has no
 // float, or has a value that is not a number.
 func commonFloat(list []*logical.Expr) (common types.Type) {
-	list = slices.DeleteFunc(slices.Clone(list), func(s *logical.Expr) bool { return !hasOwnType(s) })
+	list = slicesx.Filter(list, hasOwnType)
 	for _, s := range list {
 		switch typ := s.Type; {
 		case !typ.IsNumber():

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -187,7 +188,7 @@ func (b *binder) read(f *syntax.Call) query {
 		}
 		key := strings.ToLower(arg.Name)
 		if values, ok := arg.X.(*syntax.List); ok {
-			options = append(options, list(key, mapAll(values.Elements, literal)))
+			options = append(options, list(key, slicesx.Map(values.Elements, literal)))
 		} else {
 			options = append(options, Arg{Key: key, Value: literal(arg.X)})
 		}
@@ -305,9 +306,7 @@ func mergedColumns(at offset, j *syntax.Join, left, right source) (pairs [][2]na
 			}
 			pair[i] = *c
 		}
-		if !slices.Contains(pairs, pair) {
-			pairs = append(pairs, pair)
-		}
+		pairs = slicesx.AppendNew(pairs, pair)
 	}
 	return pairs
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -100,7 +101,7 @@ func (e *exprBinder) function(f *syntax.Call) *logical.Expr {
 	}
 	e.compareCall(at, f.Name, args)
 	if slices.Contains(integerArithmetic, name) {
-		args = mapAll(args, signed)
+		args = slicesx.Map(args, signed)
 	}
 	if name == "date" && len(args) == 1 && logical.IsText(args[0].Type) {
 		return checkedCast(args[0], types.Date)
@@ -147,7 +148,7 @@ func scalarCall(at offset, name string, args []*logical.Expr) *logical.Expr {
 		}
 		refuse(at, hint, "function %s", name)
 	}
-	return call(at, name, mapAll(args, unpadded)...)
+	return call(at, name, slicesx.Map(args, unpadded)...)
 }
 
 // conditional binds the functions that choose among their arguments. Like each family, it returns nil for any other call.
@@ -191,7 +192,7 @@ func textFunction(at offset, name string, args []*logical.Expr) *logical.Expr {
 
 // overTexts calls a function with the texts of any values.
 func overTexts(at offset, name string, values ...*logical.Expr) *logical.Expr {
-	return callAs(at, name, types.Text, mapAll(values, func(s *logical.Expr) *logical.Expr { return cast(at, s, types.Text) })...)
+	return callAs(at, name, types.Text, slicesx.Map(values, func(s *logical.Expr) *logical.Expr { return cast(at, s, types.Text) })...)
 }
 
 func rounding(at offset, name string, args []*logical.Expr) *logical.Expr {

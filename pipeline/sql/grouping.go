@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -115,7 +116,7 @@ func combine(at offset, first, second []groupingSet) (sets []groupingSet) {
 	}
 	for _, a := range first {
 		for _, b := range second {
-			sets = append(sets, slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))))
+			sets = append(sets, slicesx.Distinct(a, b))
 		}
 	}
 	return sets
@@ -283,7 +284,7 @@ func (g *groupBy) subtotals(a *logical.Aggregate, sets []groupingSet) logical.Re
 		}
 	}
 	for _, m := range g.grouping.masks {
-		args := mapAll(m.args, func(arg *logical.Expr) *logical.Expr { return logical.ColumnRef(a.Keys[g.keyIndex(arg)], arg.At) })
+		args := slicesx.Map(m.args, func(arg *logical.Expr) *logical.Expr { return logical.ColumnRef(a.Keys[g.keyIndex(arg)], arg.At) })
 		a.Calls = append(a.Calls, logical.Result{Column: m.column, Function: "grouping", Args: args})
 	}
 	return s

@@ -3,13 +3,13 @@ package sql
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/expr/stored"
@@ -18,10 +18,8 @@ import (
 )
 
 var (
-	hasFraction = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\.\d*[1-9]|:`) })
-	wholeWeeks  = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?i)^(\s*[-+]?(\d+(\.0+)?\s*w(eek)?s?|0+\s*[a-z]+))+\s*$`)
-	})
+	hasFraction   = lazyregexp.New(`\.\d*[1-9]|:`)
+	wholeWeeks    = lazyregexp.New(`(?i)^(\s*[-+]?(\d+(\.0+)?\s*w(eek)?s?|0+\s*[a-z]+))+\s*$`)
 	intervalUnits = map[string]logical.Interval{
 		"year": {Months: 12}, "quarter": {Months: 3}, "month": {Months: 1}, "week": {Rest: plan.Week}, "day": {Rest: 24 * time.Hour},
 		"hour": {Rest: time.Hour}, "minute": {Rest: time.Minute}, "second": {Rest: time.Second},
@@ -101,7 +99,7 @@ func asWritten(s *logical.Expr) *logical.Expr {
 		case !slices.Contains([]string{"+", "-", "*", "/"}, s.Function()):
 			return s
 		}
-		args := mapAll(s.Args, asWritten)
+		args := slicesx.Map(s.Args, asWritten)
 		if slices.ContainsFunc(args, func(a *logical.Expr) bool { return a.Type == types.Duration }) {
 			return s
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -97,7 +98,7 @@ func (e *exprBinder) withParams(l *syntax.Lambda, list *logical.Expr, elements i
 	inner.scope = &scope{outer: e.scope, isLambda: true}
 	for i, name := range l.Params {
 		params[i].Hint = name
-		inner.scope.columns = append(inner.scope.columns, namedColumn{output: output{name: name, column: params[i]}})
+		inner.scope.columns = append(inner.scope.columns, namedColumn{name: name, column: params[i]})
 	}
 	return &inner, params
 }
@@ -137,7 +138,7 @@ func applyLambda(function string, list *logical.Expr, params []*logical.Column, 
 	lambda := callAs(at, registry.Lambda, logical.OrInt(body.Type), body)
 	args := append([]*logical.Expr{lambda, list}, captures...)
 	// Unlike call, this converts no argument, because the variables have their types already.
-	c, ok := registry.Resolve(function, mapAll(args, argumentType), types.Null)
+	c, ok := registry.Resolve(function, slicesx.Map(args, argumentType), types.Null)
 	if !ok {
 		mismatch(at, "this lambda", list)
 	}

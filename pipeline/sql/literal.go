@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
@@ -73,7 +73,7 @@ func parseLiteral(s *logical.Expr, t types.Type) types.Value {
 
 var decimalPattern = regexp.MustCompile(`^(?:(-)|\+)?0*(\d*)\.?(\d*)$`)
 
-var notFinite = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^\s*(nan|[-+]?inf(inity)?)\s*$`) })
+var notFinite = lazyregexp.New(`(?i)^\s*(nan|[-+]?inf(inity)?)\s*$`)
 
 // numberLiteral returns the number with the given digits. It is exact unless it has an exponent or too many digits.
 func numberLiteral(digits string, at offset) *logical.Expr {
@@ -110,4 +110,4 @@ func shortLiteral(s, other *logical.Expr) *logical.Expr {
 	return logical.Constant("("+strconv.FormatFloat(v, 'e', -1, 64)+")", other.Type, s.At)
 }
 
-var longInteger = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?[1-9]\d{38,}$`) })
+var longInteger = lazyregexp.New(`^-?[1-9]\d{38,}$`)

@@ -8,9 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/stored"
@@ -162,7 +163,7 @@ func (l *lowerer) define(s *stream, c *logical.Column, text string) {
 }
 
 // quotedOrNumbered matches the names, the types and the references in an expr.TypedTree.
-var quotedOrNumbered = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr.TypedTree + `|"(?:[^"\\]|\\.)*"|\[\d+\]`) })
+var quotedOrNumbered = lazyregexp.New(expr.TypedTree + `|"(?:[^"\\]|\\.)*"|\[\d+\]`)
 
 // withoutCalls reduces a stored tree to the columns and numbers that the user has written. Any other text stays as it is.
 func withoutCalls(text string) string {
@@ -187,7 +188,7 @@ func (l *lowerer) derive(in stream, columns []*logical.Column, values []*logical
 // keep drops the fields that hold none of the given columns. A stream always has at least one field.
 func (l *lowerer) keep(at offset, in stream, columns []*logical.Column) stream {
 	wanted := in.namesOf(columns)
-	fields := slices.DeleteFunc(slices.Clone(in.fields), func(name string) bool { return !slices.Contains(wanted, name) })
+	fields := slicesx.Filter(in.fields, func(name string) bool { return slices.Contains(wanted, name) })
 	if len(fields) == 0 {
 		fields = in.fields[:1]
 	}
@@ -335,7 +336,7 @@ func (l *lowerer) node(r logical.Relation, needed []*logical.Column) stream {
 			}
 		}
 		own := logical.SetOf(r.Columns)
-		needed = slices.DeleteFunc(slices.Clone(need.List), func(c *logical.Column) bool { return own.Has[c] })
+		needed = slicesx.Without(need.List, func(c *logical.Column) bool { return own.Has[c] })
 		return l.derive(l.lower(r.In, slices.Concat(needed, logical.ColumnsOf(values...))), need.Among(r.Columns), values)
 	case *logical.Aggregate:
 		return l.aggregate(r, need)

@@ -7,12 +7,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 )
 
 func usedCalls(calls []logical.Result, need *logical.ColumnSet) []logical.Result {
-	return slices.DeleteFunc(slices.Clone(calls), func(c logical.Result) bool { return !need.Has[c.Column] })
+	return slicesx.Filter(calls, func(c logical.Result) bool { return need.Has[c.Column] })
 }
 
 func (l *lowerer) aggregate(r *logical.Aggregate, need *logical.ColumnSet) stream {
@@ -124,5 +125,5 @@ func (l *lowerer) keepArrivalOrder() {
 func (l *lowerer) defineCall(out *stream, c logical.Result, in stream) {
 	l.define(out, c.Column, l.printer(in.names).CallText(c))
 	name, _, _ := strings.Cut(c.Function, "(")
-	l.label(cmp.Or(c.Column.Written, name+"("+strings.Join(mapAll(c.Args, (*logical.Expr).Label), ", ")+")"))
+	l.label(cmp.Or(c.Column.Written, name+"("+strings.Join(slicesx.Map(c.Args, (*logical.Expr).Label), ", ")+")"))
 }

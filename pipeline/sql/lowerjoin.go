@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 )
@@ -126,7 +127,7 @@ func (l *lowerer) join(j *logical.Join, needed []*logical.Column) stream {
 	}
 	if !j.Kind.OnlyFilters() {
 		dropped := right.namesOf(rightKeys)
-		out.names, out.fields = names, append(out.fields, slices.DeleteFunc(slices.Clone(right.fields), func(name string) bool { return slices.Contains(dropped, name) })...)
+		out.names, out.fields = names, append(out.fields, slicesx.Without(right.fields, func(name string) bool { return slices.Contains(dropped, name) })...)
 	}
 	return out
 }

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/logical"
 )
 
@@ -16,7 +17,7 @@ type Recursion struct {
 }
 
 func (l *lowerer) recursive(r *logical.Recursive) stream {
-	fields := mapAll(r.Columns, func(c *logical.Column) string { return l.newName(c.Hint) })
+	fields := slicesx.Map(r.Columns, func(c *logical.Column) string { return l.newName(c.Hint) })
 	side := func(i int) stream {
 		return l.unionInput(r.At, r.Inputs[i], r.Sources[i], fields).holding(r.Columns)
 	}

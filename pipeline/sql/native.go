@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 )
@@ -42,7 +43,7 @@ func ranked(s *logical.Expr) *logical.Expr {
 
 // rankIn returns the position of s among the labels of an enum.
 func rankIn(enum types.Type, s *logical.Expr) *logical.Expr {
-	labels, err := json.Marshal(mapAll(enum.Members(), func(m types.Member) string { return m.Name }))
+	labels, err := json.Marshal(slicesx.Map(enum.Members(), func(m types.Member) string { return m.Name }))
 	if err != nil {
 		panic(bailout{err})
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -133,12 +134,12 @@ func memberNames(t types.Type) []string {
 	if t.Kind != types.StructKind {
 		return nil
 	}
-	return mapAll(t.Members(), func(m types.Member) string { return m.Name })
+	return slicesx.Map(t.Members(), func(m types.Member) string { return m.Name })
 }
 
 // rejectOtherMembers returns value, but rejects the rows in which a struct has a member that its type lacks.
 func rejectOtherMembers(whole, value *logical.Expr) *logical.Expr {
-	known := mapAll(memberNames(whole.Type), func(name string) *logical.Expr { return textLiteral(name, whole.At) })
+	known := slicesx.Map(memberNames(whole.Type), func(name string) *logical.Expr { return textLiteral(name, whole.At) })
 	return selection(whole.At, "$check_members", value.Type, makeList(whole.At, known, types.Text), whole, value)
 }
 
@@ -260,7 +261,7 @@ func makeList(at offset, elements []*logical.Expr, typ types.Type) *logical.Expr
 	if len(elements) == 0 {
 		return newNested(logical.Constant(emptyList, types.JSON, at), logical.ListOf(typ))
 	}
-	parts := mapAll(elements, func(s *logical.Expr) *logical.Expr { return toJSON(convert(s, typ)) })
+	parts := slicesx.Map(elements, func(s *logical.Expr) *logical.Expr { return toJSON(convert(s, typ)) })
 	return newNested(callAs(at, "$list", types.JSON, parts...), logical.ListOf(typ))
 }
 
@@ -276,7 +277,7 @@ func (e *exprBinder) makeStruct(f *syntax.Call) *logical.Expr {
 	if len(f.Args) == 0 {
 		refuse(f.Pos(), "write '{}'::json", "a struct without members")
 	}
-	return structOfTargets(f.Pos(), mapAll(f.Args, e.namedValue))
+	return structOfTargets(f.Pos(), slicesx.Map(f.Args, e.namedValue))
 }
 
 func structOfTargets(at offset, targets []target) *logical.Expr {

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -65,7 +66,7 @@ func callOperator(at offset, name string, operands ...*logical.Expr) *logical.Ex
 	if registry.Signatures(name) == nil {
 		refuse(at, seeFunctions, "operator %s", name)
 	}
-	return call(at, name, mapAll(operands, unpadded)...)
+	return call(at, name, slicesx.Map(operands, unpadded)...)
 }
 
 func (e *exprBinder) binary(at offset, name string, l, r *logical.Expr) *logical.Expr {

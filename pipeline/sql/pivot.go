@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -26,8 +27,8 @@ type pivotKey struct {
 func (b *binder) pivot(p *syntax.Pivot, outer *scope, with *withQuery) query {
 	from := b.fromItem(p.From, outer, with)
 	e := &exprBinder{binder: b, scope: &scope{columns: from.columns, outer: outer}, with: with, stmt: syntax.Select{At: p.At}, clause: "PIVOT"}
-	keys := e.targets(mapAll(p.GroupBy, func(n syntax.Expr) *syntax.Target { return &syntax.Target{Value: n} }))
-	on := mapAll(p.On, func(c syntax.PivotColumn) pivotKey { return e.pivotKey(from.rel, c) })
+	keys := e.targets(slicesx.Map(p.GroupBy, func(n syntax.Expr) *syntax.Target { return &syntax.Target{Value: n} }))
+	on := slicesx.Map(p.On, func(c syntax.PivotColumn) pivotKey { return e.pivotKey(from.rel, c) })
 	for _, key := range on {
 		from.rel = logical.Where(from.rel, key.checks...)
 	}
@@ -57,7 +58,7 @@ func (b *binder) pivot(p *syntax.Pivot, outer *scope, with *withQuery) query {
 	e.windows = &windows{}
 	targets := slices.Concat(keys, results)
 	rel, above := e.group(groupBy, from.rel, targets)
-	rel, columns := compute(rel, mapAll(valuesOfTargets(targets), above)...)
+	rel, columns := compute(rel, slicesx.Map(valuesOfTargets(targets), above)...)
 	return resultOf(rel, targets, columns)
 }
 
@@ -85,7 +86,7 @@ func (e *exprBinder) pivotKey(rel logical.Relation, on syntax.PivotColumn) pivot
 	if on.Values == nil {
 		return e.foundValues(rel, on.X)
 	}
-	return pivotKey{value: e.bind(on.X), values: mapAll(on.Values, e.pivotValue)}
+	return pivotKey{value: e.bind(on.X), values: slicesx.Map(on.Values, e.pivotValue)}
 }
 
 func (e *exprBinder) pivotValue(v *syntax.Target) target {
@@ -120,7 +121,7 @@ func (b *binder) unpivot(p *syntax.Unpivot, outer *scope, with *withQuery) query
 		fail(at, "list the columns", "UNPIVOT has no columns")
 	}
 	kept := e.otherColumns(p.At, valuesOfTargets(on))
-	rows := mapAll(on, func(t target) []target {
+	rows := slicesx.Map(on, func(t target) []target {
 		return append(slices.Clip(kept), target{p.NameColumn, textLiteral(t.name, at)}, target{p.ValueColumn, t.value})
 	})
 	q := stack(at, "UNPIVOT", from.rel, rows)
@@ -132,6 +133,6 @@ func (b *binder) unpivot(p *syntax.Unpivot, outer *scope, with *withQuery) query
 
 // stack returns the given rows for each row of rel.
 func stack(at offset, what string, rel logical.Relation, rows [][]target) query {
-	u := unionOf(at, what, slices.Repeat([]logical.Relation{rel}, len(rows)), mapAll(rows, valuesOfTargets))
+	u := unionOf(at, what, slices.Repeat([]logical.Relation{rel}, len(rows)), slicesx.Map(rows, valuesOfTargets))
 	return resultOf(u, rows[0], u.Columns)
 }

@@ -3,6 +3,7 @@ package sql
 import (
 	"errors"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -47,7 +48,7 @@ func (e *exprBinder) foundValues(rel logical.Relation, on syntax.Expr) pivotKey 
 	case len(texts) == 0:
 		fail(at, "list the values, as in year IN (2023, 2024)", "the column of the PIVOT has no values")
 	}
-	values := mapAll(texts, func(text string) target { return target{text, textLiteral(text, at)} })
+	values := slicesx.Map(texts, func(text string) target { return target{text, textLiteral(text, at)} })
 	return pivotKey{key, values, []*logical.Expr{callAs(at, "$check_pivot_value", types.Boolean, in(at, key, valuesOfTargets(values)))}}
 }
 

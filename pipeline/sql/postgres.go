@@ -1,11 +1,11 @@
 package sql
 
 import (
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
+	"github.com/runink/runink/internal/lazyregexp"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -28,13 +28,13 @@ func (b *binder) postgresCall(at offset, name string, args []*logical.Expr) *log
 	case name == "format":
 		return postgresFormat(at, args[0], args[1:])
 	case name == "concat", name == "concat_ws":
-		return scalarCall(at, name, mapAll(args, postgresOutput))
+		return scalarCall(at, name, slicesx.Map(args, postgresOutput))
 	case name == "quote_literal":
-		return scalarCall(at, name, mapAll(args, postgresText))
+		return scalarCall(at, name, slicesx.Map(args, postgresText))
 	case name == "||" && !slices.ContainsFunc(args, isConcatenatedAsItIs):
 		return concatenation(at, postgresText(args[0]), postgresText(args[1]))
 	case strings.HasPrefix(name, "json_build_"), strings.HasPrefix(name, "jsonb_build_"):
-		return scalarCall(at, name, mapAll(args, postgresJSON))
+		return scalarCall(at, name, slicesx.Map(args, postgresJSON))
 	case name == "/", name == "*":
 		return postgresArithmetic(at, name, args[0], args[1])
 	case slices.Contains(roundingFunctions, name) && args[0].Type.Kind == types.IntegerKind:
@@ -63,8 +63,8 @@ var (
 // conversion to another kind.
 func postgresOverload(at offset, name string, args []*logical.Expr) *logical.Expr {
 	name = registry.InPostgres + name
-	args = mapAll(args, unpadded)
-	c, ok := registry.Resolve(name, mapAll(args, argumentType), types.Null)
+	args = slicesx.Map(args, unpadded)
+	c, ok := registry.Resolve(name, slicesx.Map(args, argumentType), types.Null)
 	if !ok {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (e *exprBinder) postgresCast(n *syntax.Cast, s *logical.Expr, to types.Type
 	return nil
 }
 
-var hasNanoseconds = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\.\d{7}`) })
+var hasNanoseconds = lazyregexp.New(`\.\d{7}`)
 
 // withinLength cuts a text to the length of VARCHAR(n) or CHAR(n). The spaces that fill the latter are not kept, because
 // PostgreSQL ignores them wherever it compares or converts such a value.

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -100,7 +101,7 @@ func (u *recursiveUnion) queryOf(rel logical.Relation, columns []*logical.Column
 
 // result returns the whole query. Unlike in a plain union, the left side alone determines the types.
 func (u *recursiveUnion) result(at offset, next query) query {
-	r := &logical.Recursive{Union: logical.Union{At: at}, Of: u.Recursion}
+	r := &logical.Recursive{At: at, Of: u.Recursion}
 	r.Columns, r.Keys = u.newColumns(at)
 	for _, side := range []query{u.first, next} {
 		values := valuesOf(at, side)
@@ -133,7 +134,7 @@ func (d *decorrelator) recursive(r *logical.Recursive) (logical.Relation, []*log
 }
 
 func (d *decorrelator) workingTable(w *logical.WorkingTable) (logical.Relation, []*logical.Column) {
-	values := mapAll(d.parameters, func(p *logical.Column) *logical.Column {
+	values := slicesx.Map(d.parameters, func(p *logical.Column) *logical.Column {
 		return &logical.Column{Hint: p.Hint, Type: asKey(logical.ColumnRef(p, d.at)).Type, Nullable: true}
 	})
 	return &logical.WorkingTable{Of: w.Of, Columns: slices.Concat(values, w.Columns)}, values

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/registry"
@@ -126,7 +127,7 @@ func (e *exprBinder) quantified(n *syntax.Quantified) *logical.Expr {
 		refuse(at, "write ANY (SELECT unnest(list))", "ANY or ALL with operator %s and a computed list", operator)
 	}
 	value := e.bind(n.X)
-	tests := mapAll(e.bindAll(elements), func(element *logical.Expr) *logical.Expr { return e.binary(at, operator, value, element) })
+	tests := slicesx.Map(e.bindAll(elements), func(element *logical.Expr) *logical.Expr { return e.binary(at, operator, value, element) })
 	if all {
 		return logical.And(tests...)
 	}
@@ -152,7 +153,7 @@ func (b *binder) inLiteralList(at offset, list, value *logical.Expr) *logical.Ex
 	if err != nil {
 		fail(list.At, "write a list as [1, 2]", "%v", err)
 	}
-	elements := mapAll(texts.([]types.Value), func(text types.Value) *logical.Expr {
+	elements := slicesx.Map(texts.([]types.Value), func(text types.Value) *logical.Expr {
 		if text == nil {
 			return null(types.Null, list.At)
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/spell"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -71,8 +72,8 @@ type withQuery struct {
 
 // matching returns the items whose name equals name. If there are none, it ignores case.
 func matching[T any](items []T, name string, nameOf func(T) string) []T {
-	found := slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !strings.EqualFold(nameOf(item), name) })
-	if exact := slices.DeleteFunc(slices.Clone(found), func(item T) bool { return nameOf(item) != name }); len(exact) > 0 {
+	found := slicesx.Filter(items, func(item T) bool { return strings.EqualFold(nameOf(item), name) })
+	if exact := slicesx.Without(found, func(item T) bool { return nameOf(item) != name }); len(exact) > 0 {
 		return exact
 	}
 	return found
@@ -183,7 +184,7 @@ func (s *scope) hasTable(schema, table string) bool {
 
 // isReadBy reports whether some values use a column of this scope.
 func (s *scope) isReadBy(values []*logical.Expr) bool {
-	return logical.SetOf(mapAll(s.columns, func(c namedColumn) *logical.Column { return c.column })).Touches(values...)
+	return logical.SetOf(slicesx.Map(s.columns, func(c namedColumn) *logical.Column { return c.column })).Touches(values...)
 }
 
 // simpleName returns the name that n consists of, unless it has a dot.
@@ -199,7 +200,7 @@ func simpleName(n syntax.Expr) (syntax.Ident, bool) {
 func (s *scope) wholeRow(at offset, table string) *logical.Expr {
 	for ; s != nil; s = s.outer {
 		if columns := slices.DeleteFunc(s.visible(table), func(c namedColumn) bool { return c.hidden }); len(columns) > 0 {
-			return structOfTargets(at, mapAll(columns, func(c namedColumn) target { return target{c.name, logical.ColumnRef(c.column, at)} }))
+			return structOfTargets(at, slicesx.Map(columns, func(c namedColumn) target { return target{c.name, logical.ColumnRef(c.column, at)} }))
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -81,11 +82,11 @@ func (e *exprBinder) selectFrom(q *syntax.Query, rel logical.Relation) query {
 	if len(groupBy)+len(e.grouping.calls)+len(e.grouping.masks)+len(having) > 0 {
 		rel, above = e.group(groupBy, rel, targets)
 	}
-	rel = restrict(rel, mapAll(having, above))
+	rel = restrict(rel, slicesx.Map(having, above))
 	rel = e.windows.apply(rel, above)
-	rel = restrict(rel, mapAll(qualify, above))
+	rel = restrict(rel, slicesx.Map(qualify, above))
 	rel = e.expansion.apply(rel, above)
-	values := mapAll(targets, func(t target) *logical.Expr { return above(t.value) })
+	values := slicesx.Map(targets, func(t target) *logical.Expr { return above(t.value) })
 	rel, columns := compute(rel, e.asPostgresColumns(values, valuesOfTargets(targets))...)
 	for i := range orderings {
 		orderings[i].value = above(orderings[i].value)
@@ -99,7 +100,7 @@ func (e *exprBinder) selectFrom(q *syntax.Query, rel logical.Relation) query {
 	rel, keys := sortKeys(rel, orderings, false)
 	if len(distinct) > 0 {
 		var on []*logical.Column
-		rel, on = compute(rel, mapAll(distinct, above)...)
+		rel, on = compute(rel, slicesx.Map(distinct, above)...)
 		rel = firstRows(at, rel, groupable(at, on), keys, 0, 1)
 		if q.Limit == nil && q.Offset == nil && logical.IsUnbounded(rel) { // ORDER BY only chooses the rows.
 			keys = nil
@@ -185,14 +186,6 @@ type ordering struct {
 	descending, nullsFirst bool
 }
 
-func mapAll[From, To any](list []From, f func(From) To) []To {
-	out := make([]To, len(list))
-	for i, s := range list {
-		out[i] = f(s)
-	}
-	return out
-}
-
 // groupable checks that rows can be grouped by some columns.
 func groupable(at offset, keys []*logical.Column) []*logical.Column {
 	if i := slices.IndexFunc(keys, func(c *logical.Column) bool { return logical.IsJSON(c.Type) && !needsKey(c.Type) }); i >= 0 {
@@ -262,7 +255,7 @@ func (b *binder) orderingOf(by syntax.Ordering, value *logical.Expr) ordering {
 // distinctKeys returns the expressions of DISTINCT ON. For a plain DISTINCT it checks ORDER BY, and returns nil.
 func (e *exprBinder) distinctKeys(targets []target, orderings []ordering) []*logical.Expr {
 	if !e.stmt.Distinct {
-		return mapAll(e.stmt.DistinctOn, func(n syntax.Expr) *logical.Expr { return e.sortValue(n, targets) })
+		return slicesx.Map(e.stmt.DistinctOn, func(n syntax.Expr) *logical.Expr { return e.sortValue(n, targets) })
 	}
 	for _, o := range orderings {
 		if !slices.ContainsFunc(targets, func(t target) bool { return t.value.Equal(o.value) }) {

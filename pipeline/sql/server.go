@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -51,7 +52,7 @@ func (b *binder) isServerFunction(name string) bool {
 // serverCall binds only the arguments that the function uses, because the plan must read each table that has been bound.
 func (e *exprBinder) serverCall(at offset, name string, nodes ...syntax.Expr) *logical.Expr {
 	enclosing := e.arguments
-	values := mapAll(nodes, func(n syntax.Expr) func() *logical.Expr {
+	values := slicesx.Map(nodes, func(n syntax.Expr) func() *logical.Expr {
 		var value *logical.Expr
 		return func() *logical.Expr {
 			if value == nil {
@@ -60,7 +61,7 @@ func (e *exprBinder) serverCall(at offset, name string, nodes ...syntax.Expr) *l
 			return value
 		}
 	})
-	body, err := e.server.Function(name, mapAll(values, func(value func() *logical.Expr) Argument {
+	body, err := e.server.Function(name, slicesx.Map(values, func(value func() *logical.Expr) Argument {
 		return func() Constant {
 			s := value()
 			return Constant{IsNull: s.Op == logical.OpNull, IsString: s.Op == logical.OpText, Text: s.Literal}
@@ -240,7 +241,7 @@ func (b *binder) describeToServer(q query) query {
 	if b.server == nil {
 		return q
 	}
-	b.server.Describe(mapAll(q.outputs, func(o output) types.Member { return types.Member{Name: o.name, Type: o.column.Type} }))
+	b.server.Describe(slicesx.Map(q.outputs, func(o output) types.Member { return types.Member{Name: o.name, Type: o.column.Type} }))
 	q.outputs = slices.Clone(q.outputs)
 	for i := range q.outputs {
 		q.outputs[i].name = "result_" + strconv.Itoa(i+1)

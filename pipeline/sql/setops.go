@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -139,7 +140,7 @@ func withColumns(at offset, q query, names []string) query {
 		}
 		own[name] = value
 	}
-	targets := mapAll(names, func(name string) target {
+	targets := slicesx.Map(names, func(name string) target {
 		return target{name, cmp.Or(own[strings.ToLower(name)], null(types.Null, at))}
 	})
 	rel, columns := logical.Materialize(q.rel, valuesOfTargets(targets)...)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -67,7 +68,7 @@ func needKeys(columns []*logical.Column) bool {
 // groupByKeys returns a copy of a that groups by keys. GROUP BY tags becomes GROUP BY key(tags), with min_by(tags, key) AS tags.
 func groupByKeys(a *logical.Aggregate) *logical.Aggregate {
 	keyed := *a
-	keyed.In, keyed.Keys = logical.Materialize(a.In, mapAll(logical.Refs(a.At, a.Keys...), keyOf)...)
+	keyed.In, keyed.Keys = logical.Materialize(a.In, slicesx.Map(logical.Refs(a.At, a.Keys...), keyOf)...)
 	for i, c := range a.Keys {
 		if c != keyed.Keys[i] {
 			keyed.Calls = append(slices.Clip(keyed.Calls), logical.Result{Column: c, Function: "min_by", Args: logical.Refs(a.At, c, keyed.Keys[i])})
@@ -79,7 +80,7 @@ func groupByKeys(a *logical.Aggregate) *logical.Aggregate {
 // partitionByKeys returns a copy of w that partitions by keys.
 func partitionByKeys(w *logical.Window) *logical.Window {
 	keyed := *w
-	keyed.In, keyed.Keys = logical.Materialize(w.In, mapAll(logical.Refs(w.At, w.Keys...), keyOf)...)
+	keyed.In, keyed.Keys = logical.Materialize(w.In, slicesx.Map(logical.Refs(w.At, w.Keys...), keyOf)...)
 	return &keyed
 }
 

@@ -194,7 +194,7 @@ func fail(at offset, hint, format string, args ...any) {
 }
 
 func refuse(at offset, hint, feature string, args ...any) {
-	panic(bailout{&Error{Offset: at, Message: fmt.Sprintf(feature, args...) + " is not supported", Hint: hint, Unsupported: true}})
+	panic(bailout{&Error{Offset: at, Message: fmt.Sprintf(feature, args...) + " is not supported", Hint: hint}})
 }
 
 const seeManual = "docs/pipelines/sql.md lists what a query can contain"

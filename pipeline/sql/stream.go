@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -57,7 +58,7 @@ func (b *binder) timeWindows(f *syntax.Call, with *withQuery) (query, string) {
 		w.Final = &logical.Column{Hint: plan.WindowFinal, Type: types.Boolean}
 	}
 	// The bounds of an earlier window are replaced.
-	kept := slices.DeleteFunc(slices.Clone(q.outputs), func(o output) bool { return w.Adds(o.name) })
+	kept := slicesx.Without(q.outputs, func(o output) bool { return w.Adds(o.name) })
 	for _, c := range logical.Defines(w) {
 		kept = append(kept, output{name: c.Hint, column: c})
 	}
@@ -120,7 +121,7 @@ func groupByWindow(a *logical.Aggregate) *logical.WindowAggregate {
 	if slices.ContainsFunc(read, isBound) {
 		refuseUngrouped(found)
 	}
-	grouped.Keys = slices.DeleteFunc(slices.Clone(a.Keys), isBound)
+	grouped.Keys = slicesx.Without(a.Keys, isBound)
 	return &logical.WindowAggregate{Aggregate: &grouped, Window: found}
 }
 

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -20,10 +21,10 @@ func (e *exprBinder) structFunction(f *syntax.Call) *logical.Expr {
 	case name == "struct_insert" || name == "struct_update":
 		return e.changedStruct(f)
 	case name == "struct_concat":
-		return distinctMembers(at, slices.Concat(mapAll(f.Args, e.members)...))
+		return distinctMembers(at, slices.Concat(slicesx.Map(f.Args, e.members)...))
 	case name == "struct_keys" && n == 1:
 		whole := e.bind(f.Args[0])
-		keys := mapAll(e.members(&bound{f.Args[0], whole}), func(t target) *logical.Expr { return textLiteral(t.name, at) })
+		keys := slicesx.Map(e.members(&bound{f.Args[0], whole}), func(t target) *logical.Expr { return textLiteral(t.name, at) })
 		return nullWith(makeList(at, keys, types.Text), whole)
 	case name == "struct_keys" || n != 2:
 	case name == "struct_extract_at":
@@ -120,7 +121,7 @@ func (e *exprBinder) bindKey(n syntax.Expr) *logical.Expr {
 // withNamedRows gives the rows in the operand of a cast the names of the struct to which they are cast.
 func withNamedRows(x syntax.Expr, t *syntax.Type) syntax.Expr {
 	if list, ok := x.(*syntax.List); ok && t.Name == "list" {
-		return &syntax.List{At: list.At, Elements: mapAll(list.Elements, func(n syntax.Expr) syntax.Expr { return withNamedRows(n, t.Of[0]) })}
+		return &syntax.List{At: list.At, Elements: slicesx.Map(list.Elements, func(n syntax.Expr) syntax.Expr { return withNamedRows(n, t.Of[0]) })}
 	}
 	row, ok := x.(*syntax.Row)
 	if !ok || t.Name != "struct" {

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -46,11 +47,11 @@ func (e *exprBinder) subquery(n *syntax.Subquery) *logical.Expr {
 
 // collect replaces the values of a subquery with one list of them, in their order.
 func (e *exprBinder) collect(at offset, sub *logical.Subquery) {
-	a := &aggregateBinder{callBuilder: callBuilder{function: "list", nullable: true}, Settings: e.Settings, name: "list", at: at, values: sub.Values}
+	a := &aggregateBinder{function: "list", nullable: true, Settings: e.Settings, name: "list", at: at, values: sub.Values}
 	a.checkTypes()
 	a.addValues(a.values...)
 	a.addOption("nulls", "keep")
-	a.addOrder(mapAll(sub.Order, func(k logical.SortKey) ordering {
+	a.addOrder(slicesx.Map(sub.Order, func(k logical.SortKey) ordering {
 		return ordering{value: logical.ColumnRef(k.Column, at), descending: k.Descending}
 	}))
 	r := a.result("list")
@@ -109,7 +110,7 @@ func checkSubqueryWidth(s *logical.Expr, want int) {
 
 // restrict filters rel by conditions that may contain subqueries.
 func restrict(rel logical.Relation, conditions []*logical.Expr) logical.Relation {
-	rel = logical.Where(rel, slices.DeleteFunc(slices.Clone(conditions), hasSubquery)...)
+	rel = logical.Where(rel, slicesx.Without(conditions, hasSubquery)...)
 	u := &unnester{base: rel, rel: rel}
 	for _, c := range conditions {
 		if hasSubquery(c) && !u.filterByJoin(c) {
@@ -123,7 +124,7 @@ func restrict(rel logical.Relation, conditions []*logical.Expr) logical.Relation
 // unnest adds the results of the subqueries in some expressions to rel, and returns expressions that use them.
 func unnest(rel logical.Relation, values ...*logical.Expr) (logical.Relation, []*logical.Expr) {
 	u := &unnester{base: rel, rel: rel}
-	values = mapAll(values, u.replace)
+	values = slicesx.Map(values, u.replace)
 	return u.rel, values
 }
 
@@ -182,7 +183,7 @@ func (u *unnester) filterByJoin(c *logical.Expr) bool {
 	}
 	var conditions []*logical.Expr
 	if sub.Kind == logical.AnySubquery {
-		conditions = matchConditions(sub, c.At, mapAll(c.Args, u.replace))
+		conditions = matchConditions(sub, c.At, slicesx.Map(c.Args, u.replace))
 	}
 	right, correlated, ok := pullUp(sub.Rel, logical.SetOf(logical.Outputs(u.rel)))
 	if !ok {
@@ -202,7 +203,7 @@ func (u *unnester) replace(s *logical.Expr) *logical.Expr {
 		case logical.ExistsSubquery:
 			return u.exists(at, sub.Rel)
 		case logical.AnySubquery:
-			return u.any(at, mapAll(part.Args, u.replace), sub)
+			return u.any(at, slicesx.Map(part.Args, u.replace), sub)
 		default:
 			return u.scalar(at, sub)
 		}
@@ -230,7 +231,7 @@ func (u *unnester) any(at offset, tested []*logical.Expr, sub *logical.Subquery)
 		var unknown []*logical.Expr
 		for _, row := range [][]*logical.Expr{tested, sub.Values} {
 			if anyNullable(row, nil) {
-				unknown = append(unknown, u.exists(at, logical.Where(sub.Rel, logical.Or(mapAll(row, isNull)...), isNull(logical.And(matchConditions(sub, at, tested)...)))))
+				unknown = append(unknown, u.exists(at, logical.Where(sub.Rel, logical.Or(slicesx.Map(row, isNull)...), isNull(logical.And(matchConditions(sub, at, tested)...)))))
 			}
 		}
 		return callAs(at, "$found_or_unknown", types.Boolean, found, logical.Or(unknown...))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
@@ -69,7 +70,7 @@ func (e *exprBinder) placesOf(ref *syntax.Name, all []target) (places []int) {
 		}
 	}
 	if places == nil {
-		fail(ref.Pos(), suggest(name, "columns", mapAll(all, nameOf)), "* has no column %q", name)
+		fail(ref.Pos(), suggest(name, "columns", slicesx.Map(all, nameOf)), "* has no column %q", name)
 	}
 	return places
 }
@@ -161,5 +162,5 @@ func outermostValue(node syntax.Expr) syntax.Expr {
 }
 
 func valuesOfTargets(targets []target) []*logical.Expr {
-	return mapAll(targets, func(t target) *logical.Expr { return t.value })
+	return slicesx.Map(targets, func(t target) *logical.Expr { return t.value })
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/stored"
 	"github.com/runink/runink/pipeline/logical"
@@ -26,10 +27,10 @@ func writtenType(t *syntax.Type, depth int) types.Type {
 	if depth > maxDepth {
 		refuse(t.Pos(), "use fewer levels", "a type that is nested so deeply")
 	}
-	if len(slices.Compact(slices.Sorted(slices.Values(t.Labels)))) < len(t.Labels) {
+	if len(slicesx.Distinct(t.Labels)) < len(t.Labels) {
 		fail(t.Pos(), "rename one of them", "the type has a name twice")
 	}
-	parts := mapAll(t.Of, func(part *syntax.Type) types.Type { return writtenType(part, depth+1) })
+	parts := slicesx.Map(t.Of, func(part *syntax.Type) types.Type { return writtenType(part, depth+1) })
 	switch {
 	case t.Name == "list" && len(parts) == 1:
 		return types.List(parts[0])

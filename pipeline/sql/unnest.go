@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/registry"
 	"github.com/runink/runink/pipeline/logical"
@@ -55,7 +56,7 @@ func (x *expansion) apply(rel logical.Relation, above func(*logical.Expr) *logic
 	if len(logical.SetOf(x.elements).Among(logical.FreeColumns(rel))) > 0 {
 		fail(at, "move unnest to FROM", "the result of unnest cannot be used for grouping, or in a window function")
 	}
-	rel, lists := unnest(rel, mapAll(x.lists, above)...)
+	rel, lists := unnest(rel, slicesx.Map(x.lists, above)...)
 	into := func(element *logical.Column, list *logical.Expr) logical.Relation {
 		in, copied := logical.Extend(rel, list)
 		return &logical.Explode{In: in, List: copied[0], Element: element, At: at}

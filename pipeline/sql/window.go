@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/logical"
 	"github.com/runink/runink/pipeline/sql/syntax"
@@ -47,7 +48,7 @@ func (w *windows) add(spec windowSpec, r logical.Result) *logical.Expr {
 func (w *windows) apply(rel logical.Relation, above func(*logical.Expr) *logical.Expr) logical.Relation {
 	for _, spec := range w.list {
 		node := &logical.Window{Calls: spec.calls, At: spec.at}
-		rel, node.Keys = compute(rel, mapAll(spec.keys, above)...)
+		rel, node.Keys = compute(rel, slicesx.Map(spec.keys, above)...)
 		node.Keys = groupable(spec.at, logical.SetOf(node.Keys).List)
 		orderings := slices.Clone(spec.orderings)
 		for i := range orderings {
@@ -76,7 +77,7 @@ func (e *exprBinder) windowCall(f *syntax.Call, name string) *logical.Expr {
 	}
 	inner := e.withoutWindows("another window function")
 	w := definition(f.Over, e.stmt.Windows)
-	spec := windowSpec{keys: mapAll(w.PartitionBy, inner.bindKey), orderings: inner.orderings(w.OrderBy), at: at}
+	spec := windowSpec{keys: slicesx.Map(w.PartitionBy, inner.bindKey), orderings: inner.orderings(w.OrderBy), at: at}
 	var c *callBuilder
 	switch isValue := name == "first_value" || name == "last_value"; {
 	case aggregateFunctions[name] != "":

@@ -3,6 +3,7 @@ package tasks
 import (
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/shuffle"
 )
@@ -13,7 +14,7 @@ import (
 // vacate moves rows from the workers of a slice that has ended to processes without GPUs, so that the workers can be
 // released.
 func (c *Coordinator) vacate(sl *planSlice) {
-	targets := slices.DeleteFunc(slices.Clone(c.usable), func(m *member) bool { return m.slice.hasGPUs })
+	targets := slicesx.Without(c.usable, func(m *member) bool { return m.slice.hasGPUs })
 	if len(targets) == 0 {
 		return
 	}
@@ -42,7 +43,7 @@ func (c *Coordinator) handOver(moves map[*member]*member, position int) {
 	var chores []*chore
 	for from, to := range moves {
 		if edges, _ := c.unreadOn(from, position); !from.isHome() && len(edges) > 0 {
-			chores = append(chores, &chore{member: to, Chore: Chore{From: from.Peer, Outputs: edges}})
+			chores = append(chores, &chore{member: to, From: from.Peer, Outputs: edges})
 		}
 	}
 	c.doChores(chores)

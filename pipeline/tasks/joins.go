@@ -50,7 +50,7 @@ func (p *stagePlan) emitUnmatched(join engine.JoinInfo, rightGroups []dataset) e
 	find := &stage{name: "find the unmatched rows of " + join.Name}
 	for i, rows := range rightGroups {
 		find.tasks = append(find.tasks, task{
-			Task:   engine.Task{Kind: engine.TaskUnmatched, Block: join.Block},
+			Kind: engine.TaskUnmatched, Block: join.Block,
 			inputs: []Input{{Channel: rightChannel, Parts: rows}, {Channel: matched, Partition: i, Parts: p.written(matched)}},
 		})
 	}
@@ -60,7 +60,7 @@ func (p *stagePlan) emitUnmatched(join engine.JoinInfo, rightGroups []dataset) e
 	var tasks []task
 	for _, rows := range p.group(find.all(rightChannel)) {
 		tasks = append(tasks, task{
-			Task:   engine.Task{Block: join.Block, Channel: leftChannel, Unmatched: true},
+			Block: join.Block, Channel: leftChannel, Unmatched: true,
 			inputs: []Input{{Channel: rightChannel, Parts: rows}, {Channel: leftChannel}},
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Both durations are multiplied by the time scale.
@@ -77,10 +78,7 @@ func (c *Coordinator) describeWorker(ctx context.Context, m *member) (Descriptio
 }
 
 func (c *Coordinator) sliceNamed(name string) *planSlice {
-	if i := slices.IndexFunc(c.slices, func(sl *planSlice) bool { return sl.name == name }); i >= 0 {
-		return c.slices[i]
-	}
-	return nil
+	return slicesx.First(c.slices, func(sl *planSlice) bool { return sl.name == name })
 }
 
 // admit makes a worker usable.

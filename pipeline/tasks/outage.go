@@ -2,10 +2,10 @@ package tasks
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // maxOutage is how long a task is repeated while a source or a store is unavailable. The promise is five minutes, and an
@@ -36,9 +36,7 @@ func (c *Coordinator) awaitOutage(a *attempt, f *Failure) {
 	}
 	t.outage.attempts++
 	t.outage.cause = f.Message
-	if !slices.Contains(t.avoid, a.member) { // The fault may be in its node's network.
-		t.avoid = append(t.avoid, a.member)
-	}
+	t.avoid = slicesx.AppendNew(t.avoid, a.member) // The fault may be in its node's network.
 	if lasted := time.Since(t.outage.began); lasted >= c.cfg.TimeScale.Apply(maxOutage) && t.outage.attempts >= maxFailures {
 		c.fail(a.stage, a.index, f.err(fmt.Sprintf(" (%s failed %d times in %s)", a.stage.describe(a.index), t.outage.attempts, lasted.Round(time.Second))))
 	}

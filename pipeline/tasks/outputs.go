@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"io"
 	"iter"
 	"slices"
 	"time"
@@ -124,9 +123,7 @@ func (w *Worker) write(ctx context.Context, outputs *Outputs) ([]files.Part, err
 		if channel.Kind() == engine.ChannelPart {
 			holder = w.cfg.Self
 		}
-		return shuffle.NewReader(ctx, func(ctx context.Context, _ int, ids []shuffle.ID, partition int) (io.ReadCloser, error) {
-			return w.client(holder).Fetch(ctx, ids, partition)
-		}, refs, 0)
+		return shuffle.NewReader(ctx, w.fetchFrom(holder), refs, 0)
 	}, outputs.Manifests, outputs.Joined)
 }
 

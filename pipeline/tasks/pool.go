@@ -117,7 +117,7 @@ func (c *Coordinator) closeSteps() (reset bool, _ error) {
 	var chores []*chore
 	for _, m := range c.members {
 		if len(m.unclosed) > 0 || m.inheritsSteps && m.slice.last <= c.current {
-			chores = append(chores, &chore{member: m, Chore: Chore{CloseSteps: true}})
+			chores = append(chores, &chore{member: m, CloseSteps: true})
 		}
 	}
 	c.doChores(chores)

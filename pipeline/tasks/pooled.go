@@ -1,9 +1,9 @@
 package tasks
 
 import (
-	"maps"
 	"slices"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/engine"
 )
@@ -80,8 +80,8 @@ func (p *stagePlan) pacedSegment(step engine.PooledStep, channel engine.Channel,
 func (p *stagePlan) pooledSegment(step engine.PooledStep, tasks []task) *stage {
 	s := p.segment("run "+step.Name, -1, tasks)
 	for i := range tasks {
-		for _, join := range slices.Sorted(maps.Keys(p.inputs)) {
-			if in := p.inputs[join]; !slices.ContainsFunc(tasks[i].inputs, func(other Input) bool { return other.Channel == in.Channel }) {
+		for _, in := range mapsx.Sorted(p.inputs) {
+			if !slices.ContainsFunc(tasks[i].inputs, func(other Input) bool { return other.Channel == in.Channel }) {
 				tasks[i].inputs = append(tasks[i].inputs, in)
 			}
 		}

@@ -97,7 +97,7 @@ func (c *Coordinator) runWhole(d *engine.Division) error {
 	if c.slice.runsUserCode || c.slice.usesLLM {
 		c.gather(c.slice)
 	}
-	t := task{Task: engine.Task{Kind: engine.TaskWhole}}
+	t := task{Kind: engine.TaskWhole}
 	incoming, _ := d.Edges()
 	for _, channel := range incoming {
 		t.inputs = append(t.inputs, Input{Channel: channel, Parts: c.written(channel)})
@@ -263,7 +263,7 @@ func (p *stagePlan) readSource() error {
 	}
 	if last := shares[len(shares)-1]; info.Source.Skipped == 0 && last.MayBeEmpty && !slices.ContainsFunc(s.tasks, func(t task) bool { return t.result.SawData }) {
 		last.MayBeEmpty = false // All files are empty. Reading the last ones again gives the error of an undivided run.
-		s = p.segment(s.name, -1, []task{{Task: engine.Task{Block: info.Block, Share: last}}})
+		s = p.segment(s.name, -1, []task{{Block: info.Block, Share: last}})
 		s.source, s.isExpired = info.Name, isExpired
 		if err := p.await(s); err != nil {
 			return err
@@ -276,7 +276,7 @@ func (p *stagePlan) readSource() error {
 func replayTasks(block int, channel engine.Channel, groups []dataset) []task {
 	tasks := make([]task, len(groups))
 	for i, rows := range groups {
-		tasks[i] = task{Task: engine.Task{Block: block, Channel: channel}, inputs: []Input{{Channel: channel, Parts: rows}}}
+		tasks[i] = task{Block: block, Channel: channel, inputs: []Input{{Channel: channel, Parts: rows}}}
 	}
 	return tasks
 }

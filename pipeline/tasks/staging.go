@@ -6,7 +6,6 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/operator"
 )
 
@@ -207,7 +206,7 @@ func (c *Coordinator) manifestOf(sink *stagedSink) engine.Manifest {
 		for i := 0; i < len(s.tasks) && s.slice == sink.slice; i++ {
 			result := s.tasks[i].result.Sinks[sink.Block]
 			if result.Failure != "" {
-				return engine.Manifest{Staged: files.Staged{Failure: result.Failure}}
+				return engine.Manifest{Failure: result.Failure}
 			}
 			m.Receipts = append(m.Receipts, result.Receipts...)
 			m.Bytes += result.Bytes

@@ -28,14 +28,14 @@ func (c *Coordinator) planWrites(sink *stagedSink) (whole, large []task) {
 			continue
 		}
 		if len(whole) == 0 || filled+size > c.shuffleTaskBytes() {
-			whole, filled = append(whole, task{Task: engine.Task{Kind: engine.TaskWrite, Block: sink.Block}}), 0
+			whole, filled = append(whole, task{Kind: engine.TaskWrite, Block: sink.Block}), 0
 		}
 		t := &whole[len(whole)-1]
 		t.inputs = append(t.inputs, Input{Channel: engine.ChannelRecords.Of(len(t.inputs)), Partition: bucket, Parts: records})
 		filled += size
 	}
 	if len(whole)+len(large) == 0 && (len(sink.Plan.Files) == 0 || sink.copy != nil) { // The sink gets a file, or its copy an archive, without rows.
-		whole = []task{{Task: engine.Task{Kind: engine.TaskWrite, Block: sink.Block}}}
+		whole = []task{{Kind: engine.TaskWrite, Block: sink.Block}}
 	}
 	return whole, large
 }
@@ -56,7 +56,7 @@ func (c *Coordinator) encodeTasks(sink *stagedSink, records dataset, bucket int)
 			}
 			if size > 0 {
 				in := Input{Channel: engine.ChannelRecords.Of(0), Partition: bucket, Parts: dataset{group}}
-				tasks = append(tasks, task{Task: engine.Task{Kind: engine.TaskEncode, Block: sink.Block}, inputs: []Input{in}})
+				tasks = append(tasks, task{Kind: engine.TaskEncode, Block: sink.Block, inputs: []Input{in}})
 			}
 			group.From, size = group.To, 0
 		}
@@ -113,7 +113,7 @@ func planUploads(sink *stagedSink, encode *stage) (first, later []task) {
 			for size := int64(0); n < len(rest) && size < full; n++ {
 				size += rest[n].Bytes
 			}
-			t := task{Task: engine.Task{Kind: engine.TaskUpload, Block: sink.Block, Chunk: &engine.ChunkPlan{URI: f.uri, Number: number, IsLast: n == len(rest)}}}
+			t := task{Kind: engine.TaskUpload, Block: sink.Block, Chunk: &engine.ChunkPlan{URI: f.uri, Number: number, IsLast: n == len(rest)}}
 			t.addSegments(rest[:n])
 			if t.Chunk.IsLast {
 				t.addSegments(f.indexes)

@@ -168,7 +168,7 @@ func (out *storedOutput) recordsBehind(encoded, all dataset) (records dataset) {
 }
 
 func (out *storedOutput) task(kind engine.TaskKind, in Input) task {
-	return task{Task: engine.Task{Kind: kind, Block: out.Block, Channel: in.Channel}, inputs: []Input{in}}
+	return task{Kind: kind, Block: out.Block, Channel: in.Channel, inputs: []Input{in}}
 }
 
 // planEncoding returns the tasks that turn records into fragments. It first shuffles the records of many files.

@@ -319,7 +319,7 @@ func (t *taskIO) resolve() error {
 			for task := part.From; task < part.To; task++ {
 				id := shuffle.ID{Stage: int32(part.Stage), Task: int32(task), Attempt: loc.Attempt[task-first], Channel: int32(part.Channel)}
 				if id.Attempt == lostOutput {
-					return &shuffle.LostError{Ref: shuffle.Ref{ID: id}, Err: errors.New("it is being computed again")}
+					return &shuffle.LostError{ID: id, Err: errors.New("it is being computed again")}
 				}
 				if id.Attempt != noOutput {
 					refs = append(refs, shuffle.Ref{ID: id, Holder: len(t.holders) + int(loc.Holder[task-first])})
@@ -345,7 +345,7 @@ func (t *taskIO) locations(part *Part) (_ *Locations, first int, _ error) {
 		return t.w.client(t.term.Coordinator).Locate(t.ctx, part.Stage, part.Channel)
 	})
 	if err != nil {
-		return nil, 0, &shuffle.LostError{Ref: shuffle.Ref{ID: shuffle.ID{Stage: int32(part.Stage)}}, Unreachable: true, Err: err}
+		return nil, 0, &shuffle.LostError{Stage: int32(part.Stage), Unreachable: true, Err: err}
 	}
 	return loc.(*Locations), 0, nil
 }

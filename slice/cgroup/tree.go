@@ -21,6 +21,9 @@ import (
 
 	"github.com/containerd/cgroups/v3/cgroup2"
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/retry"
 )
 
 // Controllers lists the controllers needed to enforce a slice's limits.
@@ -340,12 +343,7 @@ func readFields(file string) ([]string, error) {
 // writeControl writes to a control file without creating it. With os.WriteFile, O_CREATE would turn the ENOENT for a
 // missing file into EACCES.
 func writeControl(dir, file, value string) error {
-	f, err := os.OpenFile(filepath.Join(dir, file), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(value)
-	return errors.Join(err, f.Close())
+	return fsx.WriteExisting(filepath.Join(dir, file), value)
 }
 
 // removeDir removes an empty cgroup. It retries on EBUSY, which the kernel may return briefly after the last process
@@ -359,10 +357,8 @@ func removeDir(ctx context.Context, dir string) error {
 		case err != unix.EBUSY:
 			return &os.PathError{Op: "rmdir", Path: dir, Err: err}
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 5*time.Millisecond) != nil {
 			return &os.PathError{Op: "rmdir", Path: dir, Err: err}
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }

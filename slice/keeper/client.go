@@ -172,18 +172,14 @@ func newAttachment(rep *reply, received []*os.File) (*Attachment, error) {
 // it has no handler; Go programs handle SIGTERM. Signalling a slice that has exited is not an error. Errors:
 // NotFound; Invalid for SIGKILL (use Kill).
 func (c *Client) Signal(ctx context.Context, id string, sig syscall.Signal) error {
-	_, received, err := c.call(ctx, &request{Op: opSignal, ID: id, Signal: int(sig)}, nil)
-	closeAll(received)
-	return errs.Wrap("signal "+id, err)
+	return c.command(ctx, "signal "+id, &request{Op: opSignal, ID: id, Signal: int(sig)})
 }
 
 // Kill kills all of a slice's processes immediately, without waiting for them to exit. The exit then has
 // ReasonKilled, with reason as its Detail. If the slice is being launched, it never runs and the launch fails with
 // Conflict. Killing a slice that has exited is not an error. Errors: NotFound.
 func (c *Client) Kill(ctx context.Context, id, reason string) error {
-	_, received, err := c.call(ctx, &request{Op: opKill, ID: id, Reason: reason}, nil)
-	closeAll(received)
-	return errs.Wrap("kill "+id, err)
+	return c.command(ctx, "kill "+id, &request{Op: opKill, ID: id, Reason: reason})
 }
 
 // Ack acknowledges a slice's exit. The keeper removes the slice's cgroup, network and pipes, forgets the slice, and
@@ -193,9 +189,7 @@ func (c *Client) Kill(ctx context.Context, id, reason string) error {
 // Errors: Conflict if the slice is still running; Internal if the cleanup failed, in which case the slice stays
 // listed and the caller should retry.
 func (c *Client) Ack(ctx context.Context, id string) error {
-	_, received, err := c.call(ctx, &request{Op: opAck, ID: id}, nil)
-	closeAll(received)
-	return errs.Wrap("acknowledge "+id, err)
+	return c.command(ctx, "acknowledge "+id, &request{Op: opAck, ID: id})
 }
 
 // SetDeadline sets the end of the node's lease (see LaunchSpec.Fence), and returns the deadline now in
@@ -227,17 +221,13 @@ func (c *Client) Thaw(ctx context.Context, ids []string) error {
 // launch, and the slice's share of contended CPU time does not change. It is not an error if the slice has exited.
 // Errors: NotFound.
 func (c *Client) SetCPU(ctx context.Context, id string, milli int64) error {
-	_, received, err := c.call(ctx, &request{Op: opSetCPU, ID: id, Limits: &Limits{MilliCPU: milli}}, nil)
-	closeAll(received)
-	return errs.Wrap("set the CPU limit of "+id, err)
+	return c.command(ctx, "set the CPU limit of "+id, &request{Op: opSetCPU, ID: id, Limits: &Limits{MilliCPU: milli}})
 }
 
 // SetHerd limits the combined usage of all of a herd's slices on this node. A zero field means no limit. TmpBytes
 // and FileBytes are ignored.
 func (c *Client) SetHerd(ctx context.Context, herd string, l Limits) error {
-	_, received, err := c.call(ctx, &request{Op: opSetHerd, Herd: herd, Limits: &l}, nil)
-	closeAll(received)
-	return errs.Wrap("set the limits of herd "+herd, err)
+	return c.command(ctx, "set the limits of herd "+herd, &request{Op: opSetHerd, Herd: herd, Limits: &l})
 }
 
 // Capabilities returns what the keeper enforces. It also serves as the keeper's health check.
@@ -374,12 +364,18 @@ func (e *wireError) err() error {
 
 func toWire(err error) *wireError {
 	w := &wireError{Kind: errs.KindOf(err).String(), Why: err.Error(), Hint: errs.HintOf(err)}
-	var x *errs.Error
-	if errors.As(err, &x) {
+	if x, ok := errors.AsType[*errs.Error](err); ok {
 		w.Op, w.Field = x.Op, x.Field
 		if x.Err != nil {
 			w.Why = x.Err.Error()
 		}
 	}
 	return w
+}
+
+// command sends a request whose response has no content. op describes it in an error.
+func (c *Client) command(ctx context.Context, op string, req *request) error {
+	_, received, err := c.call(ctx, req, nil)
+	closeAll(received)
+	return errs.Wrap(op, err)
 }

@@ -255,8 +255,5 @@ func (k *Keeper) ack(ctx context.Context, id string) error {
 		k.raiseMinEpoch(&s.spec, s.spec.Epoch+1) // an acknowledged epoch must never launch again
 	}
 	k.mu.Unlock()
-	if err != nil {
-		return errs.E(errs.Internal, "", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "", err)
 }

@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/slice/internal/ownnet"
 	"github.com/runink/runink/slice/internal/probe"
 	"github.com/runink/runink/slice/sandbox"
 	"github.com/runink/runink/tools/testenv"
@@ -33,7 +32,7 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(agentEnv); dir != "" {
 		os.Exit(testAgent(dir))
 	}
-	ownnet.Enter()
+	enterOwnNetwork()
 	code := m.Run()
 	if dir, err := bundleOnce(); err == nil {
 		// The directory is read-only, which only root can ignore.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/fence"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/slice/cgroup"
 )
 
@@ -37,10 +38,8 @@ func (k *Keeper) serve(ctx context.Context, ln *net.UnixListener) {
 		}
 		if err != nil { // out of descriptors, which is temporary
 			k.log.Error("accept", "err", err)
-			select {
-			case <-ctx.Done():
+			if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 				return
-			case <-time.After(50 * time.Millisecond):
 			}
 			continue
 		}
@@ -72,7 +71,7 @@ func (k *Keeper) serveRequest(ctx context.Context, c *net.UnixConn) bool {
 	b, files, err := readPacket(c)
 	if err != nil {
 		// A client that abandoned a call may have hung up without reading the reply.
-		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && ctx.Err() == nil {
+		if !errs.IsAny(err, io.EOF, syscall.ECONNRESET) && ctx.Err() == nil {
 			k.log.Warn("cannot read request", "err", err)
 		}
 		return false
@@ -278,10 +277,7 @@ func (k *Keeper) setCPU(ctx context.Context, id string, l *Limits) error {
 	if s.exit != nil || s.group == nil {
 		return nil // the slice has exited, or there are no cgroups, which Capabilities reports
 	}
-	if err := s.group.SetCPU(max(l.MilliCPU, s.spec.Limits.MilliCPU)); err != nil {
-		return errs.E(errs.Internal, "", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "", s.group.SetCPU(max(l.MilliCPU, s.spec.Limits.MilliCPU)))
 }
 
 func (k *Keeper) setHerd(herd string, l *Limits) error {
@@ -295,8 +291,5 @@ func (k *Keeper) setHerd(herd string, l *Limits) error {
 		return nil // there are no cgroups, which Capabilities reports
 	}
 	err := k.tree.SetHerd(herd, cgroup.Limits{MilliCPU: l.MilliCPU, Memory: l.Memory, Pids: l.Pids})
-	if err != nil {
-		return errs.E(errs.Internal, "", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "", err)
 }

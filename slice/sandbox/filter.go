@@ -2,12 +2,13 @@ package sandbox
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Offsets in struct seccomp_data (seccomp(2)). Arguments are 64-bit little-endian values.
@@ -143,11 +144,11 @@ func syscallRanges(rules map[uint32]rule) []syscallRange {
 		}
 	}
 	next := uint32(0)
-	for _, nr := range slices.Sorted(maps.Keys(rules)) {
+	for nr, rule := range mapsx.Sorted(rules) {
 		if nr > next {
 			add(next, ruleUnlisted)
 		}
-		add(nr, rules[nr])
+		add(nr, rule)
 		next = nr + 1
 	}
 	add(next, ruleUnlisted)

@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Host lets a slice run as a user of the host. The slice sees the host's system directories read-only, plus some of
@@ -100,7 +102,7 @@ func checkPaths(paths []string) error {
 func (s *Spec) ownsNetwork() bool { return s.Netns == nil && (s.Host == nil || !s.Host.NodeNetwork) }
 
 func (h *Host) gids() []uint32 {
-	return slices.Compact(slices.Sorted(slices.Values(append([]uint32{h.GID}, h.Groups...))))
+	return slicesx.Distinct(append([]uint32{h.GID}, h.Groups...))
 }
 
 // hostMap returns an ID map in which the given IDs are the same inside and outside. It also maps the namespace's

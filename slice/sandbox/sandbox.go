@@ -49,11 +49,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Paths inside a sandbox.
-const (
-	BundleDir  = "/bundle"
-	SecretsDir = "/secrets"
-)
+// BundleDir is the path of the bundle inside a sandbox.
+const BundleDir = "/bundle"
 
 // IDs is the number of uids and gids per slice. The first is the namespace's root, which runs only the setup and
 // owns the slice's file systems. The second is the slice's own user. Both are unprivileged users on the node.

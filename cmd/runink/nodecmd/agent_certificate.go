@@ -4,6 +4,7 @@ import (
 	"log/slog"
 
 	"github.com/runink/runink/internal/trust/pki"
+	"github.com/runink/runink/internal/wake"
 )
 
 // earlyRenewal triggers the renewal of a worker's certificate ahead of its normal schedule.
@@ -37,8 +38,5 @@ func (c earlyRenewal) onStart() error {
 }
 
 func (c earlyRenewal) renew() {
-	select {
-	case c.due <- struct{}{}:
-	default: // a renewal is already pending
-	}
+	wake.Up(c.due)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/node/diagnose"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 	"github.com/runink/runink/internal/trust/tpm"
 	"github.com/runink/runink/internal/trust/tpm/evidence"
@@ -35,7 +36,7 @@ func earlyCommand(name, short string, run func(context.Context, attestation, fun
 			log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 			report := (&nodeFlags{statusDir: nodecfg.StatusDir}).statusReporter(name, log)
 			if err = run(c.Context(), attestation{cfg: cfg, log: log}, report); err != nil {
-				report(nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err)})
+				report(nodecfg.Failed(err))
 			}
 			return err
 		},
@@ -94,10 +95,8 @@ func (a attestation) await(ctx context.Context, report func(nodecfg.Status)) (*v
 			}
 			report(s)
 		}
-		select {
-		case <-time.After(attestRetryInterval):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := retry.Sleep(ctx, attestRetryInterval); err != nil {
+			return nil, err
 		}
 	}
 }

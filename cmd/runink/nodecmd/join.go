@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -61,7 +59,7 @@ On a machine that is already a node, the command renews the certificate if it is
 			}
 			o.Attest = attester(o, report)
 			if err := apiclient.DropRevoked(c.Context(), o); err != nil {
-				report(nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err)})
+				report(nodecfg.Failed(err))
 				return err
 			}
 			fp, err := keyFingerprint(o.NodeDir)
@@ -101,19 +99,6 @@ func keyFingerprint(dir pki.NodeDir) (string, error) {
 func (f *nodeFlags) joinOptions(cfg nodecfg.Config, log *slog.Logger) apiclient.JoinOptions {
 	return apiclient.JoinOptions{
 		Config: cfg, NodeDir: f.nodeDir(), KEKFile: f.path(nodecfg.KEKFile), Addresses: f.addresses(cfg, log),
-		APIPort: listenPort(f.listen), RaftPort: listenPort(f.raftListen), Log: log, StateVersion: barn.StateVersion,
+		APIPort: nodecfg.PortOf(f.listen), RaftPort: nodecfg.PortOf(f.raftListen), Log: log, StateVersion: barn.StateVersion,
 	}
-}
-
-// listenPort returns the port of a listen address, or 0 if it has none.
-func listenPort(addr string) uint16 {
-	_, p, err := net.SplitHostPort(addr)
-	if err != nil {
-		return 0
-	}
-	n, err := strconv.ParseUint(p, 10, 16)
-	if err != nil {
-		return 0
-	}
-	return uint16(n)
 }

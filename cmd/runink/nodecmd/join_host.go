@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/netpol"
 )
 
@@ -238,9 +239,7 @@ func checkHost(o host.UnitOptions, unenforced bool) error {
 	for _, p := range programs {
 		if err := host.CheckProgram(p); err != nil {
 			problem := host.Problem{Name: "programs", Message: err.Error(), Hint: errs.HintOf(err)}
-			if !slices.Contains(problems, problem) { // the binaries usually share a directory, and therefore have the same problem
-				problems = append(problems, problem)
-			}
+			problems = slicesx.AppendNew(problems, problem) // the binaries usually share a directory, and therefore have the same problem
 		}
 	}
 	if len(problems) == 0 && !o.SubmitOnly { // otherwise, the probe may report the same problem in different words
@@ -321,9 +320,7 @@ func awaitState(ctx context.Context, cfg nodecfg.Config, component string, wante
 		case !errors.Is(err, errs.NotFound):
 			return s, err
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 200*time.Millisecond) != nil {
 			return s, errs.E(errs.Timeout, "join", "the units are installed and started, but the %s is not ready: %s", component, lastStatus).
 				WithHint("the service keeps retrying; check its progress with systemctl status 'runink-*'")
 		}

@@ -109,7 +109,7 @@ func (n *nodeNetboot) fail(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	n.report(nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err)})
+	n.report(nodecfg.Failed(err))
 	return err
 }
 

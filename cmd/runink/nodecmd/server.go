@@ -74,7 +74,7 @@ func newServerCmd() *cobra.Command {
 				}
 			}
 			if err := apiserver.Run(c.Context(), o); err != nil {
-				report(nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err)})
+				report(nodecfg.Failed(err))
 				return err
 			}
 			return nil

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
+
+	"github.com/runink/runink/internal/retry"
 )
 
 // notifySystemd reports that this service is ready as soon as check succeeds. It then sends watchdog keep-alives at
@@ -30,9 +32,7 @@ func notifySystemd(ctx context.Context, log *slog.Logger, check func(context.Con
 				}
 				wait = interval / 3
 			}
-			select {
-			case <-time.After(wait):
-			case <-ctx.Done():
+			if retry.Sleep(ctx, wait) != nil {
 				return
 			}
 			state := daemon.SdNotifyWatchdog

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/heap"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/compile"
@@ -197,9 +197,9 @@ func (s *sqlSession) parseParams() error {
 	if hasPartition = hasPartition && len(s.base.Partitioned) > 0; hasPartition { // @partitioned declares it.
 		delete(pairs, plan.ParamPartition)
 	}
-	for _, key := range slices.Sorted(maps.Keys(pairs)) {
+	for key, value := range mapsx.Sorted(pairs) {
 		name, typ, _ := strings.Cut(key, ":")
-		p := plan.Param{Name: name, Type: cmp.Or(typ, paramTypeOf(name, pairs[key])), Default: pairs[key]}
+		p := plan.Param{Name: name, Type: cmp.Or(typ, paramTypeOf(name, value)), Default: value}
 		if _, repeated := s.params[name]; repeated || !graph.IsIdent(name) {
 			return errs.E(errs.Invalid, opSQL, "the name %q is invalid or specified twice", name).WithField("--param").WithHint("use letters, digits and _, and do not start with a digit")
 		}

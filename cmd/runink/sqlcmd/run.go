@@ -166,7 +166,6 @@ func remedyInSQL(message string) string {
 // chooseSink sets the query's sink. A preview uses a columnar format, which keeps nulls, types and infinite floats.
 func (r *queryRun) chooseSink(q *compile.Query) {
 	q.Sink, q.SinkFormat = cmp.Or(r.flags.out, "-"), r.flags.format
-	q.IsPreview = r.preview
 	switch {
 	case r.preview && r.flags.dsl:
 		q.Sink = "out/result.csv"

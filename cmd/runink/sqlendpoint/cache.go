@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/bounded"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // unusedRetention bounds how long erased data stays on the endpoint's disk. Without credentials, the endpoint can learn
@@ -151,10 +152,7 @@ func (c *cache) add(table tableKey, w wantedFile) error {
 	if err := os.Link(w.path, f.path); err != nil {
 		return err
 	}
-	if c.tables[table] == nil {
-		c.tables[table] = map[fileKey]*cachedFile{}
-	}
-	c.tables[table][f.key] = f
+	mapsx.Inner(c.tables, table)[f.key] = f
 	return nil
 }
 

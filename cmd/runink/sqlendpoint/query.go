@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/units"
+	"github.com/runink/runink/internal/wake"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -116,10 +117,7 @@ func (q *query) release() {
 		s.Log.Warn("cannot remove the files of a query", "err", err)
 	}
 	<-s.running
-	select {
-	case s.queryEnded <- struct{}{}:
-	default:
-	}
+	wake.Up(s.queryEnded)
 }
 
 func (q *query) write(v any) error {

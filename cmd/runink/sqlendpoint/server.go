@@ -17,7 +17,6 @@ import (
 	"log/slog"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -27,6 +26,7 @@ import (
 	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/trust/pki"
 )
 
 // Config configures a Server. All limits must be positive.
@@ -88,7 +88,7 @@ func Listen(ctx context.Context, cfg Config, api v1.QueryServiceClient) (*Server
 	case err != nil:
 		return nil, errs.WrapAs(errs.Invalid, "listen", err)
 	case cfg.CertFile != "":
-		if s.tls, err = tlsConfig(cfg); err != nil {
+		if s.tls, err = pki.ReloadingServerConfig(cfg.CertFile, cfg.KeyFile, cfg.Log); err != nil {
 			return nil, err
 		}
 	case !addr.IP.IsLoopback():
@@ -103,24 +103,6 @@ func Listen(ctx context.Context, cfg Config, api v1.QueryServiceClient) (*Server
 		return nil, errors.Join(errs.WrapAs(errs.Invalid, "open the cache", err), l.Close())
 	}
 	return s, nil
-}
-
-func tlsConfig(cfg Config) (*tls.Config, error) {
-	var current atomic.Pointer[tls.Certificate]
-	load := func() error {
-		pair, err := tls.LoadX509KeyPair(cfg.CertFile, cfg.KeyFile)
-		if err != nil {
-			return errs.WrapAs(errs.Invalid, "load the certificate", err)
-		}
-		current.Store(&pair)
-		return nil
-	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		if err := load(); err != nil {
-			cfg.Log.Warn("using the previous certificate", "err", err)
-		}
-		return current.Load(), nil
-	}}, load()
 }
 
 // Addr returns the address on which the server listens.

@@ -29,12 +29,12 @@ const (
 func (s *Server) serveConnection(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	c := &session{server: s, prepared: map[string]*prepared{}, portals: map[string]*portal{}, transaction: transaction{status: idle}}
+	c := &session{server: s, prepared: map[string]*prepared{}, portals: map[string]*portal{}, status: idle}
 	c.use(conn)
 	err := c.run(ctx)
 	c.closePortals(func(*portal) bool { return true })
 	s.remove(c)
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || ctx.Err() != nil {
+	if errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF) || ctx.Err() != nil {
 		return
 	}
 	c.send(errorResponse("FATAL", err))

@@ -3,15 +3,14 @@ package sqlendpoint
 import (
 	"bytes"
 	"encoding/binary"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/sql/pgcatalog"
 )
@@ -139,7 +138,7 @@ func (e *encoder) encode(values [][]byte) (_ [][]byte, err error) {
 	return values, nil
 }
 
-var plainNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?\d+(\.\d+)?([eE][-+]?\d+)?$`) })
+var plainNumber = lazyregexp.New(`^-?\d+(\.\d+)?([eE][-+]?\d+)?$`)
 
 // paramExpression returns a parameter as an expression. A text becomes a plain literal, which takes the type that its place needs.
 func paramExpression(oid uint32, isBinary bool, value []byte) (_ string, err error) {

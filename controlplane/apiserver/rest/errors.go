@@ -9,9 +9,7 @@ import (
 	"regexp"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	"google.golang.org/grpc/status"
 
-	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -95,24 +93,10 @@ func errorBody(err error) Error {
 	if e, ok := errors.AsType[*errs.Error](err); ok {
 		out.Field, out.Place = e.Field, e.Place
 	}
-	if l := leaderHint(err); l != nil {
+	if l := apiclient.LeaderOf(err); l != nil {
 		out.Leader = &Leader{Node: l.GetNode(), Addresses: l.GetAddresses()}
 	}
 	return out
-}
-
-// leaderHint returns the leader hint attached to err, or nil.
-func leaderHint(err error) *v1.LeaderHint {
-	st, ok := status.FromError(err)
-	if !ok {
-		return nil
-	}
-	for _, d := range st.Details() {
-		if d, ok := d.(*v1.LeaderHint); ok {
-			return d
-		}
-	}
-	return nil
 }
 
 // position matches the line and column in a protojson error.
@@ -150,7 +134,7 @@ func handleError(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, 
 // fail writes an error response. A client that opens a stream on a follower is redirected to the leader. Status 307
 // makes the client repeat the same method and body there.
 func fail(w http.ResponseWriter, r *http.Request, err error) {
-	l := leaderHint(err)
+	l := apiclient.LeaderOf(err)
 	if l != nil && len(l.GetAddresses()) > 0 && errs.KindOf(err) == errs.Unavailable && exchangeOf(r.Context()).isStream() {
 		leaderURL := url.URL{Scheme: "https", Host: l.GetAddresses()[0], Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
 		w.Header().Set("Location", leaderURL.String())

@@ -1,10 +1,10 @@
 package ui
 
 import (
-	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // placementAdvice returns the next step for a run that cannot be placed, with one sentence for each kind of
@@ -29,9 +29,7 @@ func placementAdvice(herd string, reasons []*v1.PlacementReason) string {
 		case "cordoned", "draining":
 			step = "Ask an operator to return a drained node to service with `runink node resume NODE`."
 		}
-		if !slices.Contains(steps, step) {
-			steps = append(steps, step)
-		}
+		steps = slicesx.AppendNew(steps, step)
 	}
 	return strings.Join(steps, " ")
 }

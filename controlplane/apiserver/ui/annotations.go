@@ -63,7 +63,7 @@ func (p *Pages) annotationsSection(s *session, name string, d *v1.CatalogDataset
 	case len(list.GetAnnotations()) == 0 && list.GetNextPageToken() == "":
 		return nil
 	default:
-		content = g.Group{annotationTable(list.GetAnnotations()), h.P(h.A(h.Href(link("/ui/annotations", "herd", herd, "dataset", uri)), g.Text("All annotations")))}
+		content = g.Group{annotationTable(list.GetAnnotations()), h.P(textLink(link("/ui/annotations", "herd", herd, "dataset", uri), "All annotations"))}
 	}
 	return h.Section(h.ID("annotations"), h.H2(g.Text("Annotations")), content)
 }
@@ -88,7 +88,7 @@ func annotationTable(list []*v1.Annotation) g.Node {
 		}
 		return h.Tr(
 			cell("text", g.Text(strings.Join(strings.Fields(ref.GetKind()+" "+ref.GetRecord()+" "+ref.GetColumn()), " ")),
-				g.If(ref.GetDataset() != "", h.Div(h.Class("subtext"), h.A(h.Href(datasetURL(a.GetHerd()+"/"+ref.GetDataset(), "")), g.Text(ref.GetDataset()))))),
+				g.If(ref.GetDataset() != "", h.Div(h.Class("subtext"), textLink(datasetURL(a.GetHerd()+"/"+ref.GetDataset(), ""), ref.GetDataset())))),
 			cell("", g.Text(a.GetAnnotationType())),
 			cell("text", annotationValue(a.GetAnnotationValue()), g.If(a.GetSourceModel() != "", g.Group{g.Text(" "), badge("model-labelled", "running")})),
 			cell("number", orDash(confidence), detail(a.GetConfidenceOrigin())),

@@ -141,7 +141,7 @@ func (v *backfillForm) html() g.Node {
 		return h.Label(h.Class("choice"), h.Input(h.Type("checkbox"), h.Name(name), h.Value("yes"), g.If(v.values.Get(name) != "", h.Checked())), g.Text(" "+label))
 	}
 	return g.Group{
-		h.P(h.Class("path"), h.A(h.Href("/ui/pipelines"), g.Text("Pipelines")), g.Text(" / "), h.A(h.Href(page), g.Text(v.GetName())), g.Text(" / Backfill")),
+		h.P(h.Class("path"), textLink("/ui/pipelines", "Pipelines"), g.Text(" / "), textLink(page, v.GetName()), g.Text(" / Backfill")),
 		h.H1(g.Text("Backfill " + v.GetName())),
 		g.Iff(v.err != nil, func() g.Node { return h.Div(h.Class("note failed"), h.Role("alert"), problemDetails(problemOf(v.err))) }),
 		h.Form(
@@ -153,7 +153,7 @@ func (v *backfillForm) html() g.Node {
 			field("First partition", "from"), field("Last partition", "to"), field("Runs at a time", "parallel"),
 			choice("Only partitions that have failed; the range is then optional", "failed"),
 			choice("Only partitions that are stale; the range is then optional", "stale"),
-			h.P(v.startButton(), g.Text(" "), h.A(h.Class("button"), h.Href(page), g.Text("Back"))),
+			h.P(v.startButton(), g.Text(" "), buttonLink(page, "Back")),
 		),
 	}
 }

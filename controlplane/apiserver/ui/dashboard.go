@@ -15,6 +15,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -91,7 +92,7 @@ func partitionTable(all map[string]*v1.Utilization) g.Node {
 	columns := []string{"Partition", "Workers ready", "CPUs allocated", "Memory allocated|wide", "GPUs allocated|wide"}
 	return g.If(len(all) > 0, g.Group{section("partitions", "Partitions", columns, g.Map(slices.Sorted(maps.Keys(all)), func(name string) g.Node {
 		u := all[name]
-		return h.Tr(rowHead(h.A(h.Href(link("/ui/queue", "partition", name)), g.Text(name))), cell("", meter(u.ReadyNodes, u.Nodes, formatAmount)),
+		return h.Tr(rowHead(textLink(link("/ui/queue", "partition", name), name)), cell("", meter(u.ReadyNodes, u.Nodes, formatAmount)),
 			cell("", cpuMeter(u)), cell("wide", memoryMeter(u)), cell("wide", gpuMeter(u)))
 	})), mutedText("A node counts in each of its partitions, with everything that runs on it. CPUs are counted as in `sinfo`.")})
 }
@@ -166,7 +167,7 @@ func hasProblem(n *v1.Node) bool {
 // nodeProblems lists the nodes with a problem whose state changed most recently.
 func nodeProblems(nodes []*v1.Node) g.Node {
 	const maxRows = 10
-	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *v1.Node) bool { return !hasProblem(n) })
+	nodes = slicesx.Filter(nodes, hasProblem)
 	slices.SortStableFunc(nodes, func(a, b *v1.Node) int {
 		return cmp.Compare(b.GetLastChange().GetSeconds(), a.GetLastChange().GetSeconds())
 	})

@@ -74,8 +74,8 @@ func (v *datasetView) title() string {
 
 func datasetBreadcrumbs(name string, currentPage ...g.Node) g.Node {
 	herd, _, _ := strings.Cut(name, "/")
-	return h.P(h.Class("path"), h.A(h.Href("/ui/datasets"), g.Text("Datasets")), g.Text(" / "), h.A(h.Href(link("/ui/datasets", "herd", herd)), g.Text(herd)),
-		g.If(len(currentPage) > 0, g.Group{g.Text(" / "), h.A(h.Href(datasetURL(name, "")), g.Text(datasetURI(name))), g.Text(" / "), g.Group(currentPage)}))
+	return h.P(h.Class("path"), textLink("/ui/datasets", "Datasets"), g.Text(" / "), textLink(link("/ui/datasets", "herd", herd), herd),
+		g.If(len(currentPage) > 0, g.Group{g.Text(" / "), textLink(datasetURL(name, ""), datasetURI(name)), g.Text(" / "), g.Group(currentPage)}))
 }
 
 func (v *datasetView) html() g.Node {
@@ -90,7 +90,7 @@ func (v *datasetView) html() g.Node {
 	return g.Group{
 		datasetBreadcrumbs(v.name),
 		h.Div(h.Class("title"), h.H1(breakable(v.title())), datasetBadges(v.entry), h.Span(h.Class("actions"),
-			g.If(v.mayEdit, h.A(h.Class("button"), h.Href(editURL(v.name)), g.Text("Edit…"))))),
+			g.If(v.mayEdit, buttonLink(editURL(v.name), "Edit…")))),
 		g.Iff(v.entry != nil, v.about),
 		g.If(len(v.entry.GetColumns()) == 0 && len(v.up.GetColumns()) > 0, h.Nav(h.Class("columns"), h.Aria("label", "Columns"),
 			g.Map(append([]string{""}, v.up.GetColumns()...), func(c string) g.Node {
@@ -154,7 +154,7 @@ func (v *datasetView) versions() g.Node {
 	return section("versions", "Schema versions", []string{"Version", "Change", "Since", "Contract|wide", "Reported by|wide fill"}, g.Map(v.entry.GetVersions(), func(x *v1.CatalogVersion) g.Node {
 		number := strconv.Itoa(int(x.GetVersion()))
 		class := map[string]string{"breaking": "failed", "compatible": "succeeded"}[x.GetVerdict()]
-		return h.Tr(rowHead(h.A(h.Href(link("/ui/lineage", "dataset", v.name, "version", number)), g.Text(number))),
+		return h.Tr(rowHead(textLink(link("/ui/lineage", "dataset", v.name, "version", number), number)),
 			cell("", badge(cmp.Or(x.GetVerdict(), "first"), class)), cell("", timestamp(x.GetTime())), cell("wide", orDash(truncate(x.GetContract(), 40))), cell("text wide", g.Text(x.GetOrigin())))
 	}))
 }

@@ -12,6 +12,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 func editURL(name string) string { return link("/ui/datasets/edit", "dataset", name) }
@@ -107,7 +108,7 @@ func (f datasetForm) changedLabels(field string) (add, remove []string) {
 		return names
 	}
 	without := func(a, b []string) []string {
-		return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) })
+		return slicesx.Without(a, func(s string) bool { return slices.Contains(b, s) })
 	}
 	current, initial := list(f.Get(field)), list(f.Get("was."+field))
 	return without(current, initial), without(initial, current)
@@ -124,7 +125,7 @@ func (f datasetForm) html(rejection *problem) g.Node {
 	}
 	return g.Group{
 		datasetBreadcrumbs(f.name, g.Text("Edit")), h.H1(g.Text("Edit " + datasetURI(f.name))),
-		g.Iff(rejection != nil, func() g.Node { return h.Div(h.Class("note failed"), h.Role("alert"), problemDetails(rejection)) }),
+		rejectionNote(rejection),
 		h.Form(h.Class("edit"), h.Method("post"), h.Action(editURL(f.name)), hidden("request", f.Get("request")),
 			h.Div(h.Class("fields"),
 				h.Label(g.Text("Owner\n"), textInput("owner")),
@@ -136,6 +137,6 @@ func (f datasetForm) html(rejection *problem) g.Node {
 				return h.Tr(rowHead(g.Text(c), hidden("column", c)), cell("", textArea("description."+c, "1", h.Aria("label", "Description of "+c))),
 					cell("", textInput("tags."+c, h.Aria("label", "Tags of "+c))), cell("", textInput("terms."+c, h.Aria("label", "Terms of "+c))))
 			}))),
-			h.P(h.Button(h.Class("main"), g.Text("Save")), g.Text(" "), h.A(h.Class("button"), h.Href(datasetURL(f.name, "")), g.Text("Back")))),
+			h.P(h.Button(h.Class("main"), g.Text("Save")), g.Text(" "), buttonLink(datasetURL(f.name, ""), "Back"))),
 	}
 }

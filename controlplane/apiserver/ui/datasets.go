@@ -53,8 +53,8 @@ func datasetTable(list []*v1.CatalogDataset) g.Node {
 		columns := d.GetMatchedColumns()
 		return h.Tr(
 			cell("text", h.A(h.Href(datasetURL(d.GetName(), "")), breakable(uri)), datasetBadges(d),
-				g.If(d.GetDescription() != "", h.Div(h.Class("subtext"), g.Text(truncate(d.GetDescription(), 200)))),
-				g.If(len(columns) > 0, h.Div(h.Class("subtext"), g.Text("Matching columns: "+truncate(strings.Join(columns, ", "), 200))))),
+				g.If(d.GetDescription() != "", subtext(truncate(d.GetDescription(), 200))),
+				g.If(len(columns) > 0, subtext("Matching columns: "+truncate(strings.Join(columns, ", "), 200)))),
 			cell("", g.Text(herd)), cell("number wide", lastRows(d.GetLastRun())), cell("wide", qualitySummary(d.GetLastRun().GetAssertions())),
 			cell("text wide", orDash(d.GetOwner())), cell("text wide", labels("tag", d.GetTags()[:min(len(d.GetTags()), 5)])), cell("wide", timestamp(d.GetSeen())))
 	}))

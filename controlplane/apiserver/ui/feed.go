@@ -6,6 +6,8 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/wake"
 )
 
 // feeds lets all pages that show the same run share one API stream and the HTML rendered from it. It is safe for
@@ -36,9 +38,7 @@ type feed struct {
 func (f *feeds) join(key feedKey, start func(*feed)) (x *feed, leave func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.all == nil {
-		f.all = map[feedKey]*feed{}
-	}
+	mapsx.Init(&f.all)
 	x = f.all[key]
 	if x == nil || x.hasEnded() {
 		x = newFeed()
@@ -85,8 +85,7 @@ func (f *feed) update(edit func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	edit()
-	close(f.changed)
-	f.changed = make(chan struct{})
+	wake.All(&f.changed)
 }
 
 // feedRun watches a run on behalf of s and updates f, until the last viewer has left.

@@ -1,9 +1,7 @@
 package ui
 
 import (
-	"errors"
 	"net/http"
-	"slices"
 	"strings"
 
 	g "maragu.dev/gomponents"
@@ -12,6 +10,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // serveHealth serves the health page even without a leader, which is needed to look up the user's name. The RPC of
@@ -19,7 +18,7 @@ import (
 func (p *Pages) serveHealth(w http.ResponseWriter, r *http.Request) {
 	_, err := p.session(r)
 	cookie, cookieErr := r.Cookie(sessionCookie)
-	if cookieErr != nil || !errors.Is(err, errs.Unavailable) && !errors.Is(err, errs.Timeout) {
+	if cookieErr != nil || !errs.IsTransient(err) {
 		p.requireLogin(p.showHealth)(w, r)
 	} else if err := p.showHealth(w, r, &session{ctx: withToken(r.Context(), cookie.Value)}); err != nil {
 		p.fail(w, nil, err)
@@ -61,13 +60,13 @@ func (p *Pages) healthSummary(s *session, node string) g.Node {
 	}
 	report := p.o.RecentHealth(s.ctx)
 	if report == nil {
-		return h.P(h.A(h.Href("/ui/health"), g.Text("The health checks have no result yet")))
+		return h.P(textLink("/ui/health", "The health checks have no result yet"))
 	}
-	problems := slices.DeleteFunc(slices.Clone(report.Problems), func(x *v1.HealthProblem) bool {
+	problems := slicesx.Without(report.Problems, func(x *v1.HealthProblem) bool {
 		return node != "" && x.Node != node || health.IsOfNode(x)
 	})
 	return g.Group{
 		g.Map(problems[:min(len(problems), maxNotes)], healthNote),
-		g.If(len(problems) > maxNotes, h.P(h.A(h.Href("/ui/health"), g.Text("Show all problems")))),
+		g.If(len(problems) > maxNotes, h.P(textLink("/ui/health", "Show all problems"))),
 	}
 }

@@ -65,8 +65,8 @@ func nextStep(hint string) g.Node {
 
 // runBreadcrumbs renders the breadcrumb trail of a run's page or one of its subpages.
 func runBreadcrumbs(run string, currentPage ...g.Node) g.Node {
-	return h.P(h.Class("path"), h.A(h.Href("/ui/"), g.Text("Runs")), g.Text(" / "),
-		g.If(len(currentPage) > 0, g.Group{h.A(h.Href("/ui/runs/"+run), g.Text(run)), g.Text(" / "), g.Group(currentPage)}), g.If(len(currentPage) == 0, g.Text(run)))
+	return h.P(h.Class("path"), textLink("/ui/", "Runs"), g.Text(" / "),
+		g.If(len(currentPage) > 0, g.Group{textLink("/ui/runs/"+run, run), g.Text(" / "), g.Group(currentPage)}), g.If(len(currentPage) == 0, g.Text(run)))
 }
 
 // connectionStatus renders the element in which page.js reports a lost connection.
@@ -177,4 +177,18 @@ func orDash(s string) g.Node {
 		s = "–"
 	}
 	return g.Text(s)
+}
+
+func textLink(url, text string) g.Node { return h.A(h.Href(url), g.Text(text)) }
+
+func buttonLink(url, text string) g.Node { return h.A(h.Class("button"), h.Href(url), g.Text(text)) }
+
+func subtext(text string) g.Node { return h.Div(h.Class("subtext"), g.Text(text)) }
+
+// rejectionNote says why a form was rejected. p is nil if it was not.
+func rejectionNote(p *problem) g.Node {
+	if p == nil {
+		return nil
+	}
+	return h.Div(h.Class("note failed"), h.Role("alert"), problemDetails(p))
 }

@@ -128,7 +128,7 @@ func (p *Pages) showJob(w http.ResponseWriter, r *http.Request, s *session) erro
 	if v.live && v.total <= maxRefreshedRows {
 		part = refreshed("job", content)
 	}
-	p.show(w, http.StatusOK, s.frame(fmt.Sprint(v.Spec.Name, " ", v.id)), h.P(h.Class("path"), h.A(h.Href("/ui/queue"), g.Text("Queue")), g.Textf(" / %d", v.id)), part, connectionStatus())
+	p.show(w, http.StatusOK, s.frame(fmt.Sprint(v.Spec.Name, " ", v.id)), h.P(h.Class("path"), textLink("/ui/queue", "Queue"), g.Textf(" / %d", v.id)), part, connectionStatus())
 	return nil
 }
 
@@ -153,8 +153,8 @@ func (v *jobView) title() g.Node {
 		state = badge("array", "")
 	}
 	return h.Div(h.Class("title"), h.ID("title"), h.H1(g.Text(v.Spec.Name)), state, h.Span(h.Class("actions"),
-		g.If(v.live && !v.Spec.Allocation, h.A(h.Class("button"), h.Href(jobURL(v.id)+"/script"), g.Text("Script"))),
-		g.If(v.Run != "" && !v.isArray(), h.A(h.Class("button"), h.Href(runURL(v.Run)), g.Text("Show the run")))))
+		g.If(v.live && !v.Spec.Allocation, buttonLink(jobURL(v.id)+"/script", "Script")),
+		g.If(v.Run != "" && !v.isArray(), buttonLink(runURL(v.Run), "Show the run"))))
 }
 
 func (v *jobView) reason() g.Node {
@@ -167,7 +167,7 @@ func (v *jobView) reason() g.Node {
 }
 
 func (v *jobView) facts() g.Node {
-	return h.Dl(h.Class("facts"), h.ID("facts"), fact("Job", g.Textf("%d", v.id)), fact("User", h.A(h.Href(link("/ui/queue", "user", v.User)), g.Text(v.User))),
+	return h.Dl(h.Class("facts"), h.ID("facts"), fact("Job", g.Textf("%d", v.id)), fact("User", textLink(link("/ui/queue", "user", v.User), v.User)),
 		fact("Herd", g.Text(v.Spec.Herd)), fact("Partition", g.Text(overview.JobPartitions(v.Job))), fact("Submitted", timestamp(v.Submitted)),
 		g.If(v.isArray(), fact("Indexes", g.Text(truncate(v.Spec.Array, maxReasonLength)))),
 		g.If(!v.isArray(), g.Group{
@@ -234,7 +234,7 @@ func (v *jobView) request() g.Node {
 
 func (v *jobView) elements() g.Node {
 	return h.Section(h.ID("elements"), h.H2(g.Text("Elements")), stateLinks(v.view, v.counts),
-		g.If(v.stateFilter != "", h.P(h.A(h.Href(jobURL(v.id)), g.Text("Show all states")))),
+		g.If(v.stateFilter != "", h.P(textLink(jobURL(v.id), "Show all states"))),
 		table([]string{"Index", "State", "Nodes or reason|fill", "Started|wide", "Run time|number wide", "Exit|wide"}, g.Map(v.page, func(j *v1.Job) g.Node {
 			index := g.Text(truncate(j.Indexes, 40))
 			if j.Id != v.id {

@@ -112,7 +112,7 @@ func (t *lineageTree) list(keys []lineageKey) g.Node {
 }
 
 func lineageItem(n *v1.LineageNode) g.Node {
-	name, details := h.A(h.Href(datasetURL(n.GetName(), n.GetColumn())), g.Text(datasetURI(n.GetName()))), g.Group{g.Text("· " + rowCount(n.GetRows()))}
+	name, details := textLink(datasetURL(n.GetName(), n.GetColumn()), datasetURI(n.GetName())), g.Group{g.Text("· " + rowCount(n.GetRows()))}
 	if n.GetRows() == 0 && (n.GetRun() == "" || n.GetKind() == "job") { // other tools may not report row counts
 		details = nil
 	}

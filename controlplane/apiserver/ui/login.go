@@ -33,7 +33,7 @@ func (p *Pages) loginForm(w http.ResponseWriter, r *http.Request) {
 
 // showLogin shows the login page. loginErr is the error of the previous attempt, or nil.
 func (p *Pages) showLogin(w http.ResponseWriter, r *http.Request, nextPage string, loginErr error) {
-	v := loginView{frame: frame{Title: "Log in"}, Next: localPage(nextPage)}
+	v := loginView{Title: "Log in", Next: localPage(nextPage)}
 	for _, method := range p.loginMethods {
 		if link, ok := method(r, v.Next); ok {
 			v.Links = append(v.Links, link)
@@ -86,8 +86,8 @@ func (v *loginView) html() g.Node {
 	return h.Div(
 		h.Class("login"),
 		h.H1(g.Text("Log in")),
-		g.Iff(v.Err != nil, func() g.Node { return h.Div(h.Class("note failed"), h.Role("alert"), problemDetails(v.Err)) }),
-		g.Map(v.Links, func(l loginLink) g.Node { return h.P(h.A(h.Class("button"), h.Href(l.Href), g.Text(l.Text))) }),
+		rejectionNote(v.Err),
+		g.Map(v.Links, func(l loginLink) g.Node { return h.P(buttonLink(l.Href, l.Text)) }),
 		h.Form(
 			h.Method("post"), h.Action("/ui/login"),
 			h.Input(h.Type("hidden"), h.Name("next"), h.Value(v.Next)),

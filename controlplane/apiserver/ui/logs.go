@@ -43,9 +43,9 @@ func (p *Pages) showLogs(w http.ResponseWriter, r *http.Request, s *session) err
 	textURL := link(view.path+"/text", "slice", view.Get("slice"))
 	p.show(w, code, s.frame("Logs of "+run.GetName()+" "+run.GetId()),
 		runBreadcrumbs(run.GetId(), g.Text("Logs")),
-		h.Div(h.Class("title"), h.H1(g.Text("Logs of "+run.GetName())), h.Span(h.Class("actions"), h.A(h.Class("button"), h.Href(textURL), g.Text("Text file")))),
+		h.Div(h.Class("title"), h.H1(g.Text("Logs of "+run.GetName())), h.Span(h.Class("actions"), buttonLink(textURL, "Text file"))),
 		view.filter(view.field("Contains", "q"), view.checkbox("Regular expression", "regexp", "yes"), selectFilter("Slice", "slice", view.Get("slice"), names)),
-		content, h.NoScript(h.P(g.Text("Without JavaScript, open the "), h.A(h.Href(textURL), g.Text("text file")), g.Text("."))), connectionStatus())
+		content, h.NoScript(h.P(g.Text("Without JavaScript, open the "), textLink(textURL, "text file"), g.Text("."))), connectionStatus())
 	return nil
 }
 

@@ -62,7 +62,7 @@ func (p *Pages) showNode(w http.ResponseWriter, r *http.Request, s *session) err
 		}
 		partitions = partitionCPUs(n.Name, site.GetPartitions())
 	}
-	p.show(w, http.StatusOK, s.frame(n.Name), h.P(h.Class("path"), h.A(h.Href("/ui/nodes"), g.Text("Nodes")), g.Text(" / "+n.Name)), refreshed("node",
+	p.show(w, http.StatusOK, s.frame(n.Name), h.P(h.Class("path"), textLink("/ui/nodes", "Nodes"), g.Text(" / "+n.Name)), refreshed("node",
 		h.Div(h.Class("title"), h.H1(g.Text(n.Name)), valueOf(overview.NodeState(overview.StateOf(n)))),
 		g.Map(health.OfNode(n), healthNote), p.healthSummary(s, n.Name),
 		g.If(overview.StateOf(n) == "maintenance", h.P(h.Class("note pending"), withCode(n.DrainReason))),
@@ -137,7 +137,7 @@ func nodeRuns(node string, view viewURL, offset int, all []*v1.Run, jobs map[str
 			if j := jobs[r.Id]; j != nil {
 				state, duration = jobStateBadge(j), jobRunTime(j)
 			}
-			return h.Tr(h.ID("run-"+r.Id), cell("", state), cell("text", h.A(h.Href(runURL(r.Id)), g.Text(r.Name)), g.Text(" "), runKind(r)),
+			return h.Tr(h.ID("run-"+r.Id), cell("", state), cell("text", textLink(runURL(r.Id), r.Name), g.Text(" "), runKind(r)),
 				cell("wide", g.Text(r.Owner)), cell("wide", g.Text(r.Herd)), cell("number wide", countOrDash(int64(shareOn(node, jobs[r.Id]).GetCpus()))), cell("number", duration))
 		}))
 	}
@@ -155,7 +155,7 @@ func machineFacts(node string, all []*v1.Machine) g.Node {
 	}
 	return g.Group{
 		factSection("machine", "Machine", fact("Attestation", g.Text(attestation)), optionalFact("ID", m.GetId()), optionalFact("MAC address", m.GetMac()),
-			optionalFact("UUID", m.GetUuid()), optionalFact("Firmware", m.GetFirmware()), fact("Power", h.A(h.Href(nodeURL(node)+"/power"), g.Text("Query the BMC")))),
+			optionalFact("UUID", m.GetUuid()), optionalFact("Firmware", m.GetFirmware()), fact("Power", textLink(nodeURL(node)+"/power", "Query the BMC"))),
 		g.If(m.GetProblem() != "", h.Div(h.Class("note failed"), problemDetails(&problem{m.GetProblem(), m.GetNextStep()}))),
 	}
 }

@@ -74,7 +74,7 @@ func (p *Pages) showOutput(w http.ResponseWriter, r *http.Request, s *session) e
 	p.show(w, http.StatusOK, s.frame(o.GetBlock()+" of "+run.GetName()),
 		runBreadcrumbs(run.GetId(), g.Text(o.GetBlock())),
 		h.Div(h.Class("title"), h.H1(g.Text(o.GetBlock())),
-			h.Span(h.Class("actions"), h.A(h.Class("button"), h.Href(datasetURL(run.GetHerd()+"/"+o.GetUri(), "")), g.Text("Lineage")))),
+			h.Span(h.Class("actions"), buttonLink(datasetURL(run.GetHerd()+"/"+o.GetUri(), ""), "Lineage"))),
 		h.Dl(h.Class("facts"), fact("Address", g.Text(o.GetUri())), fact("Rows", g.Text(formatCount(o.GetRows()))), g.If(stored, fact("Size", g.Text(units.HumanSize(o.GetBytes()))))),
 		h.H2(g.Text("First rows")), rows, g.If(stored && !sink.GetPartitioned(), partList(run, o)))
 	return nil

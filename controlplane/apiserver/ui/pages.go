@@ -205,10 +205,7 @@ func (p *Pages) readForm(w http.ResponseWriter, r *http.Request, rc *http.Respon
 		return errs.E(errs.Invalid, op, "cannot read the form: %w", err).WithHint("go back and submit the form again")
 	}
 	r.Body = http.NoBody // otherwise FormValue would read a body of another type, such as multipart
-	if err := rc.SetReadDeadline(time.Time{}); err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, op, rc.SetReadDeadline(time.Time{}))
 }
 
 // apiConn applies a timeout to every unary RPC, and restores the kind and hint of its error.

@@ -131,7 +131,7 @@ func (s *partitionStrip) html() g.Node {
 		h.Div(h.Class("strip"), g.Map(s.partitions, partitionSquare)),
 		h.Nav(h.Class("pages"), h.Aria("label", "Partitions"), h.Span(g.Text(first+" to "+last)),
 			g.If(s.earlier != "", h.A(h.Href(s.view.withParams("to", s.earlier)), h.Rel("prev"), g.Text("Earlier"))),
-			g.If(s.latest != "", h.A(h.Href(s.view.withParams("to", s.latest)), g.Text("Latest")))),
+			g.If(s.latest != "", textLink(s.view.withParams("to", s.latest), "Latest"))),
 		s.legend(), g.If(len(s.unfinished) > 0, s.unfinishedTable()))
 }
 

@@ -54,7 +54,7 @@ func (p *Pages) showPipeline(w http.ResponseWriter, r *http.Request, s *session)
 	v.runs = slices.DeleteFunc(list.GetRuns(), func(run *v1.Run) bool { return run.GetName() != v.GetName() })
 	v.runs = v.runs[:min(len(v.runs), recentRuns)]
 	p.show(w, http.StatusOK, s.frame(v.GetName()),
-		h.P(h.Class("path"), h.A(h.Href("/ui/pipelines"), g.Text("Pipelines")), g.Text(" / "+v.GetName())),
+		h.P(h.Class("path"), textLink("/ui/pipelines", "Pipelines"), g.Text(" / "+v.GetName())),
 		refreshed("pipeline", v.title(), v.reason(), v.facts(), g.Iff(v.strip != nil, v.strip.html), v.recentRuns(), v.source()), connectionStatus())
 	return nil
 }
@@ -66,7 +66,7 @@ func (v *pipelineView) title() g.Node {
 
 func (v *pipelineView) backfillButtons() g.Node {
 	hasPending := slices.ContainsFunc(v.strip.unfinished, func(p *v1.SchedulePartition) bool { return p.GetState() == "pending" && !p.GetIncomplete() })
-	return h.Span(h.Class("actions"), h.A(h.Class("button"), h.Href(pipelineURL("/backfill", v.GetHerd(), v.GetName())), g.Text("Backfill…")),
+	return h.Span(h.Class("actions"), buttonLink(pipelineURL("/backfill", v.GetHerd(), v.GetName()), "Backfill…"),
 		g.If(hasPending, h.Form(h.Method("post"), h.Action(pipelineURL("/backfill/stop", v.GetHerd(), v.GetName())), h.Button(g.Text("Stop backfills")))))
 }
 
@@ -82,7 +82,7 @@ func (v *pipelineView) facts() g.Node {
 	tables := func(name string, kind plan.BlockKind) g.Node {
 		names := v.plan.ManagedTables(kind)
 		return g.If(len(names) > 0, fact(name, g.Map(names, func(table string) g.Node {
-			return h.Div(h.A(h.Href(tableGraphURL(v.GetHerd(), table)), g.Text(table)))
+			return h.Div(textLink(tableGraphURL(v.GetHerd(), table), table))
 		})))
 	}
 	return h.Dl(h.Class("facts"), h.ID("schedule"),
@@ -102,7 +102,7 @@ func (v *pipelineView) recentRuns() g.Node {
 	}
 	return h.Section(h.ID("runs"), h.H2(g.Text("Recent runs")),
 		table([]string{"State", "Run|fill", "Herd|wide", "Submitted|wide", "Timeline|wide", "Duration|number"}, g.Map(v.runs, timelineOf(v.runs).row)),
-		h.P(h.A(h.Href(link("/ui/", "herd", v.GetHerd(), "q", v.GetName())), g.Text("All runs"))))
+		h.P(textLink(link("/ui/", "herd", v.GetHerd(), "q", v.GetName()), "All runs")))
 }
 
 func (v *pipelineView) source() g.Node {

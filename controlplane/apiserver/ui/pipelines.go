@@ -47,7 +47,7 @@ func (p *Pages) listPipelines(w http.ResponseWriter, r *http.Request, s *session
 func pipelineRow(x *v1.Schedule) g.Node {
 	return h.Tr(
 		cell("", scheduleBadge(x)),
-		cell("text", pipelineLink(x), g.If(x.GetReason() != "", h.Div(h.Class("subtext"), g.Text(truncate(x.GetReason(), maxReasonLength))))),
+		cell("text", pipelineLink(x), g.If(x.GetReason() != "", subtext(truncate(x.GetReason(), maxReasonLength)))),
 		cell("wide", g.Text(x.GetHerd())), cell("text wide", triggers(x)), cell("", lastRunOf(x)), cell("wide", timestamp(x.GetNext())),
 	)
 }

@@ -43,5 +43,5 @@ func (p *Pages) fail(w http.ResponseWriter, s *session, err error) {
 	p.show(w, statusOf(err), s.frame(title),
 		h.H1(g.Text(title)),
 		h.Div(h.Class("note failed"), problemDetails(problemOf(err))),
-		h.P(h.A(h.Href("/ui/"), g.Text("List of runs"))))
+		h.P(textLink("/ui/", "List of runs")))
 }

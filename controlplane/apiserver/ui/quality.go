@@ -14,6 +14,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/data/quality"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 func resultClass(a *v1.CatalogAssertion) string {
@@ -25,7 +26,7 @@ func result(a *v1.CatalogAssertion) g.Node { return badge(dataset.Result(a), res
 // qualitySummary renders the worst result of some rules, and how many of them have it.
 func qualitySummary(all []*v1.CatalogAssertion) g.Node {
 	for _, outcome := range []string{"failed", "warned", "passed"} {
-		matches := slices.DeleteFunc(slices.Clone(all), func(a *v1.CatalogAssertion) bool { return dataset.Result(a) != outcome })
+		matches := slicesx.Without(all, func(a *v1.CatalogAssertion) bool { return dataset.Result(a) != outcome })
 		if len(matches) > 0 {
 			return badge(fmt.Sprintf("%d of %d %s", len(matches), len(all), outcome), resultClass(matches[0]))
 		}
@@ -66,7 +67,7 @@ func qualityOverTime(runs []*v1.CatalogQualityRun) g.Node {
 		if !strings.Contains(name, r.column) {
 			name += " (" + r.column + ")"
 		}
-		return h.Tr(cell("text", g.Text(name), h.Div(h.Class("subtext"), g.Text(last.run.GetKind()+" "+r.pipelineOrJob))), cell("", result(last.CatalogAssertion)),
+		return h.Tr(cell("text", g.Text(name), subtext(last.run.GetKind()+" "+r.pipelineOrJob)), cell("", result(last.CatalogAssertion)),
 			cell("number wide", orDash(last.GetActual())), cell("number wide", orDash(last.GetExpected())), cell("", bars(history[r])))
 	}))
 }

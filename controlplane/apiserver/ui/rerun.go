@@ -2,7 +2,6 @@ package ui
 
 import (
 	"crypto/rand"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -62,9 +62,9 @@ func (p *Pages) newRerunForm(r *http.Request, s *session) (*rerunForm, error) {
 	}
 	params := run.GetParams()
 	isPartitioned := !slices.ContainsFunc(plan.PartitionParams, func(name string) bool { return params[name] == "" })
-	for _, name := range slices.Sorted(maps.Keys(params)) {
+	for name, value := range mapsx.Sorted(params) {
 		if followsPartition := isPartitioned && slices.Contains(plan.PartitionParams[1:], name); !followsPartition {
-			v.Values = append(v.Values, paramValue{name, params[name]})
+			v.Values = append(v.Values, paramValue{name, value})
 		}
 	}
 	for _, b := range run.GetBlocks() {
@@ -120,7 +120,7 @@ func (v *rerunForm) html() g.Node {
 	return g.Group{
 		runBreadcrumbs(v.GetId(), g.Text("Run again")),
 		h.H1(g.Text("Run " + v.GetName() + " again")),
-		g.Iff(v.Err != nil, func() g.Node { return h.Div(h.Class("note failed"), h.Role("alert"), problemDetails(v.Err)) }),
+		rejectionNote(v.Err),
 		h.Form(
 			h.Class("fields"), h.Method("post"), h.Action("/ui/runs/"+v.GetId()+"/again"),
 			h.P(g.Text("This starts a new run of the same pipeline in herd "+v.GetHerd()+".")),
@@ -130,7 +130,7 @@ func (v *rerunForm) html() g.Node {
 			g.If(len(v.Values) == 0, h.P(h.Class("quiet"), g.Text("The pipeline has no parameters."))),
 			g.If(len(v.Resumes) > 0, h.Label(h.Class("choice"), h.Input(h.Type("checkbox"), h.Name("reread"), h.Value("yes"), g.If(v.Reread, h.Checked())),
 				g.Text(" Read "+strings.Join(v.Resumes, ", ")+" from the start, including data that earlier runs have read"))),
-			h.P(h.Button(h.Class("main"), g.Text("Start the run")), g.Text(" "), h.A(h.Class("button"), h.Href("/ui/runs/"+v.GetId()), g.Text("Back"))),
+			h.P(h.Button(h.Class("main"), g.Text("Start the run")), g.Text(" "), buttonLink("/ui/runs/"+v.GetId(), "Back")),
 		),
 	}
 }

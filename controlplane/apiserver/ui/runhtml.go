@@ -66,7 +66,7 @@ func section(id, title string, columns []string, rows ...g.Node) g.Node {
 func (v *runView) title() g.Node {
 	baseURL := "/ui/runs/" + v.GetId()
 	button := func(subpath, text string) g.Node {
-		return g.Group{h.A(h.Class("button"), h.Href(baseURL+subpath), g.Text(text)), g.Text(" ")}
+		return g.Group{buttonLink(baseURL+subpath, text), g.Text(" ")}
 	}
 	consequence := "Its outputs are not kept."
 	if v.GetStream() != nil {
@@ -78,7 +78,7 @@ func (v *runView) title() g.Node {
 		h.Span(
 			h.Class("actions"), button("/logs", "Logs"),
 			g.If(hasLineage, button("/lineage", "Lineage")),
-			g.If(hasLineage, g.Group{h.A(h.Class("button"), h.Href(link("/ui/annotations", "herd", v.GetHerd(), "run", v.GetId())), g.Text("Annotations")), g.Text(" ")}),
+			g.If(hasLineage, g.Group{buttonLink(link("/ui/annotations", "herd", v.GetHerd(), "run", v.GetId()), "Annotations"), g.Text(" ")}),
 			g.If(v.Permissions.Submit && v.GetBundleDigest() != "", button("/again", "Run again…")), // a batch job has no bundle
 			g.If(v.Permissions.Cancel, h.Details(h.Class("confirm"), h.Summary(h.Class("button"), g.Text("Cancel…")), h.Form(h.Method("post"), h.Action(baseURL+"/cancel"),
 				h.P(g.Text("This stops every slice of the run. "+consequence)), h.Button(h.Class("danger"), g.Text("Cancel the run"))))),
@@ -151,8 +151,8 @@ func (v *runView) usage() g.Node {
 
 func (v *runView) outputs() g.Node {
 	return section("outputs", "Outputs", []string{"Output", "Address|wide fill", "Rows|number", "Size|number"}, g.Map(v.GetOutputs(), func(o *v1.RunOutput) g.Node {
-		return h.Tr(rowHead(h.A(h.Href("/ui/runs/"+v.GetId()+"/outputs/"+url.PathEscape(o.GetBlock())), g.Text(o.GetBlock())), h.Div(h.Class("narrow"), g.Text(o.GetUri()))),
-			cell("text wide", h.A(h.Href(datasetURL(v.GetHerd()+"/"+o.GetUri(), "")), g.Text(o.GetUri()))), number(o.GetRows()), cell("number", g.Text(units.HumanSize(o.GetBytes()))))
+		return h.Tr(rowHead(textLink("/ui/runs/"+v.GetId()+"/outputs/"+url.PathEscape(o.GetBlock()), o.GetBlock()), h.Div(h.Class("narrow"), g.Text(o.GetUri()))),
+			cell("text wide", textLink(datasetURL(v.GetHerd()+"/"+o.GetUri(), ""), o.GetUri())), number(o.GetRows()), cell("number", g.Text(units.HumanSize(o.GetBytes()))))
 	}))
 }
 

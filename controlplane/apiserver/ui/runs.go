@@ -44,7 +44,7 @@ func (p *Pages) listRuns(w http.ResponseWriter, r *http.Request, s *session) err
 	case view.withParams() == view.path:
 		rows = h.P(withCode("There are no runs yet. Start the first one with `runink run FILE.dsl`."))
 	default:
-		rows = h.P(g.Text("No matching runs. "), h.A(h.Href("/ui/"), g.Text("Show all runs")))
+		rows = h.P(g.Text("No matching runs. "), textLink("/ui/", "Show all runs"))
 	}
 	owner := view.checkbox("My runs", "owner", s.who.GetPrincipal())
 	if filteredOwner := view.Get("owner"); filteredOwner != "" && filteredOwner != s.who.GetPrincipal() {
@@ -107,9 +107,9 @@ func (t timeline) row(r *v1.Run) g.Node {
 	return h.Tr(
 		h.ID("run-"+r.GetId()),
 		cell("", stateBadge(r.GetState())),
-		cell("text", h.A(h.Href(runURL(r.GetId())), g.Text(r.GetName())), g.Text(" "), runKind(r), g.Text(" "), h.Span(h.Class("id"), g.Text(r.GetId())),
+		cell("text", textLink(runURL(r.GetId()), r.GetName()), g.Text(" "), runKind(r), g.Text(" "), h.Span(h.Class("id"), g.Text(r.GetId())),
 			h.Div(h.Class("narrow"), timestamp(r.GetSubmitted())),
-			g.If(r.GetReason() != "" && r.GetState() != "succeeded", h.Div(h.Class("subtext"), g.Text(truncate(r.GetReason(), maxReasonLength))))),
+			g.If(r.GetReason() != "" && r.GetState() != "succeeded", subtext(truncate(r.GetReason(), maxReasonLength)))),
 		cell("wide", g.Text(r.GetHerd())), cell("wide", timestamp(r.GetSubmitted())), cell("wide", t.bar(r)), cell("number", elapsed(r.GetStarted(), r.GetEnded())),
 	)
 }
@@ -137,7 +137,7 @@ func arrayRow(r *v1.Run) g.Node {
 		}
 	}
 	return h.Tr(h.ID(fmt.Sprint("array-", r.GetArrayId())), cell("", badge("array", "")),
-		cell("text", h.A(h.Href(jobURL(r.GetArrayId())), g.Text(r.GetName())), g.Text(" "), h.Span(h.Class("label"), g.Textf("array\u00a0%d", r.GetArrayId())),
+		cell("text", textLink(jobURL(r.GetArrayId()), r.GetName()), g.Text(" "), h.Span(h.Class("label"), g.Textf("array\u00a0%d", r.GetArrayId())),
 			detail("Elements that have a run: %s", strings.Join(counts, ", "))),
 		cell("wide", g.Text(r.GetHerd())), cell("wide", timestamp(r.GetSubmitted())), cell("wide"), cell("number", orDash("")))
 }

@@ -2,13 +2,13 @@ package ui
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/overview"
 )
 
@@ -57,8 +57,8 @@ func newRunView(run *v1.Run, perms permissions) runView {
 	}
 	v.Graph = graphOf(v.Blocks)
 	if len(v.Blocks) == 0 {
-		for _, name := range slices.Sorted(maps.Keys(run.GetCounts())) {
-			v.Blocks = append(v.Blocks, newBlockRow(name, run.GetCounts()[name]))
+		for name, count := range mapsx.Sorted(run.GetCounts()) {
+			v.Blocks = append(v.Blocks, newBlockRow(name, count))
 		}
 	}
 	for _, reg := range run.GetRegions() {

@@ -44,7 +44,7 @@ func (p *Pages) search(w http.ResponseWriter, r *http.Request, s *session) error
 	_, isElement := overview.ParseElement(text)
 	p.show(w, http.StatusOK, f, h.H1(g.Text("Results for “"+text+"”")),
 		results("Runs", view.withParams(), list.GetRuns(), func(l []*v1.Run) g.Node { return runTable(view, l) }),
-		h.P(h.A(h.Href(link("/ui/queue", "q", text)), g.Text("Search the queue for jobs")), g.If(idErr == nil || isElement, g.Group{g.Text(" · "), h.A(h.Href("/ui/jobs/"+text), g.Text("Open job "+text))})),
+		h.P(textLink(link("/ui/queue", "q", text), "Search the queue for jobs"), g.If(idErr == nil || isElement, g.Group{g.Text(" · "), textLink("/ui/jobs/"+text, "Open job "+text)})),
 		results("Datasets", link("/ui/datasets", "q", text), datasets.GetDatasets(), datasetTable),
 		results("Herds", link("/ui/herds", "q", text), herds, func(l []*v1.Herd) g.Node { return herdTable(l).html() }))
 	return nil
@@ -56,5 +56,5 @@ func results[T any](title, allResultsURL string, found []T, show func([]T) g.Nod
 	if len(found) > 0 {
 		content = show(found[:min(len(found), maxResults)])
 	}
-	return h.Section(h.ID(kind), h.H2(g.Text(title)), content, g.If(len(found) > maxResults, h.P(h.A(h.Href(allResultsURL), g.Text("All matching "+kind)))))
+	return h.Section(h.ID(kind), h.H2(g.Text(title)), content, g.If(len(found) > maxResults, h.P(textLink(allResultsURL, "All matching "+kind))))
 }

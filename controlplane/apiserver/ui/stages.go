@@ -42,7 +42,7 @@ func (v *runView) stages() g.Node {
 		}
 		started := "started after " + overview.Duration(time.Duration(s.StartMillis)*time.Millisecond)
 		return h.Tr(
-			h.Th(h.Scope("row"), h.Class("stage"), g.Textf("%d. %s", s.Number, s.Name), g.If(s.Choice != "", h.Div(h.Class("subtext"), g.Text(s.Choice)))),
+			h.Th(h.Scope("row"), h.Class("stage"), g.Textf("%d. %s", s.Number, s.Name), g.If(s.Choice != "", subtext(s.Choice))),
 			cell("wide", span(class, started, percent(s.StartMillis), end)), cell("number", orDash(overview.StageTime(s))),
 			cell("number", g.Text(formatCount(int64(s.Done))+" of "+formatCount(int64(s.Tasks))), g.If(s.Running > 0, detail("%d running", s.Running)),
 				g.If(s.Adopted > 0, detail("%d adopted", s.Adopted))),

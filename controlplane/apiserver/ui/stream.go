@@ -9,6 +9,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -16,10 +17,7 @@ import (
 func (v *runView) stream() g.Node {
 	s := v.GetStream()
 	history := func(value func(*v1.StreamPoint) float64, text func(float64) string) g.Node {
-		var values []float64
-		for _, p := range s.GetHistory() {
-			values = append(values, value(p))
-		}
+		values := slicesx.Map(s.GetHistory(), value)
 		return sparkline(values, text)
 	}
 	return g.Group{

@@ -45,7 +45,7 @@ func link(path string, pairs ...string) string { return viewURL{path: path}.with
 func (a viewURL) pagination(lastKey string) g.Node {
 	pastFirstPage := a.Get("after") != ""
 	return g.If(pastFirstPage || lastKey != "", h.Nav(h.Class("pages"), h.Aria("label", "Pages"),
-		g.If(pastFirstPage, h.A(h.Href(a.withParams("after", "")), g.Text("First page"))),
+		g.If(pastFirstPage, textLink(a.withParams("after", ""), "First page")),
 		g.If(lastKey != "", h.A(h.Href(a.withParams("after", lastKey)), h.Rel("next"), g.Text("Next page")))))
 }
 
@@ -115,7 +115,7 @@ func (a viewURL) sortHead(title, class, key, current string) g.Node {
 	if current == key {
 		key = "-" + key
 	}
-	return columnHead(class, g.If(direction != "", h.Aria("sort", direction)), h.A(h.Href(a.withParams("sort", key, "after", "")), g.Text(title)))
+	return columnHead(class, g.If(direction != "", h.Aria("sort", direction)), textLink(a.withParams("sort", key, "after", ""), title))
 }
 
 func columnHead(class string, content ...g.Node) g.Node {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // tableGraphURL returns the address of the graph of a table, of what it is made from, and of what is made from it.
@@ -38,7 +39,7 @@ func (p *Pages) showTables(w http.ResponseWriter, r *http.Request, s *session) e
 		}
 		tables = relatives(tables, name)
 	}
-	listed := slices.DeleteFunc(slices.Clone(tables), func(t *tableNode) bool { return state != "" && t.state != state })
+	listed := slicesx.Without(tables, func(t *tableNode) bool { return state != "" && t.state != state })
 	offset = clampOffset(offset, len(listed))
 	content := g.Group{tableSummary(tables, view), tableGraph(tables), tableList(pageAt(listed, offset)), view.numberedPagination(offset, len(listed))}
 	if len(tables) == 0 {
@@ -147,7 +148,7 @@ func tableList(tables []*tableNode) g.Node {
 		return h.Tr(h.ID("table-"+t.key()),
 			cell("", badge(t.state, tableClass(t.state))),
 			cell("text", h.A(h.Href(tableGraphURL(t.herd, t.name)), breakableName(t.name)),
-				g.If(t.reason != "", h.Div(h.Class("subtext"), g.Text(truncate(t.reason, maxReasonLength))))),
+				g.If(t.reason != "", subtext(truncate(t.reason, maxReasonLength)))),
 			cell("wide", g.Text(t.herd)),
 			cell("text wide", g.Map(t.writers, func(w *tableWriter) g.Node { return h.Div(pipelineLink(w.Schedule)) })),
 			cell("text wide", g.Map(t.inputs, func(input *tableNode) g.Node { return h.Div(breakableName(input.name)) })),

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -13,7 +12,9 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // The states of a table, from the best to the worst.
@@ -151,8 +152,8 @@ func assessTables(stored []*v1.ManagedTable, writers []*tableWriter) (ordered []
 		t.assess()
 		ordered = append(ordered, t)
 	}
-	for _, key := range slices.Sorted(maps.Keys(byKey)) {
-		visit(byKey[key])
+	for _, table := range mapsx.Sorted(byKey) {
+		visit(table)
 	}
 	return ordered
 }
@@ -190,7 +191,7 @@ func (t *tableNode) assess() {
 func (t *tableNode) assessPartitions(w *tableWriter) {
 	states := map[string]string{"failed": tableFailed, "running": tableRunning, "pending": tableStale, "stale": tableStale}
 	// The newest week of daily rows is incomplete for six days out of seven. The table has all that it can have then.
-	due := slices.DeleteFunc(slices.Clone(w.unfinished), func(p *v1.SchedulePartition) bool {
+	due := slicesx.Without(w.unfinished, func(p *v1.SchedulePartition) bool {
 		return p.GetIncomplete() && p.GetName() > w.GetLatestPartition()
 	})
 	counts := map[string]int{}

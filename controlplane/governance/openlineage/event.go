@@ -12,6 +12,7 @@ import (
 
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -170,9 +171,7 @@ func (r *Run) event(typ string, eventTime time.Time, final bool) event {
 			x.InputFacets = map[string]any{"inputStatistics": statsFacet(inputStats, *d.Stats)}
 		}
 		if q := r.qualityFacet(d.Block); final && q != nil {
-			if x.InputFacets == nil {
-				x.InputFacets = map[string]any{}
-			}
+			mapsx.Init(&x.InputFacets)
 			x.InputFacets["dataQualityAssertions"] = q
 		}
 		e.Inputs = append(e.Inputs, x)

@@ -1,10 +1,6 @@
 package openlineage
 
-import (
-	"slices"
-
-	"github.com/runink/runink/internal/plan"
-)
+import "github.com/runink/runink/internal/plan"
 
 // facetHeader holds the fields that are common to all facets.
 type facetHeader struct {
@@ -132,9 +128,5 @@ func (r *Run) schemaOf(block string) (plan.Schema, bool) {
 }
 
 func (r *Run) block(name string) *plan.Block {
-	i := slices.IndexFunc(r.Plan.Blocks, func(b plan.Block) bool { return b.Name == name })
-	if i < 0 {
-		return nil
-	}
-	return &r.Plan.Blocks[i]
+	return r.Plan.Find(name)
 }

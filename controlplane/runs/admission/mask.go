@@ -25,7 +25,7 @@ func Mask(s *model.Spec, p *plan.Plan) error {
 		schema, _ := p.SchemaOf(b)
 		if err := plan.CheckMask(schema.Fields); err != nil {
 			return errs.E(errs.Invalid, op, "herd %s masks personal data, but in sink %s %w", s.Herd, b.Name, err).
-				At(formatPos(b.Pos)).WithHint("%s", plan.MaskHint)
+				At(b.Pos.Place()).WithHint("%s", plan.MaskHint)
 		}
 		s.Mask = true
 	}
@@ -38,14 +38,14 @@ func CheckMarks(s *model.Spec, built, marked *plan.Plan, applied bool) (warnings
 	for i := range marked.Blocks {
 		b := &marked.Blocks[i]
 		if b.Mask && !marked.WritesPII(b) {
-			return nil, errs.E(errs.Invalid, "submit run", "sink %s has no PII columns to mask", b.Name).At(formatPos(b.Pos)).
+			return nil, errs.E(errs.Invalid, "submit run", "sink %s has no PII columns to mask", b.Name).At(b.Pos.Place()).
 				WithHint("mark the columns as PII in their contract or in the catalog, or remove mask=")
 		}
 		for _, in := range b.In {
 			for _, column := range marked.AddedMarks(built, in) {
 				subject := fmt.Sprintf("column %q of %s %s is personal data according to the catalog", column, b.Kind, b.Name)
 				refuse := func(reason string) *errs.Error {
-					return errs.E(errs.Invalid, "submit run", "%s, %s", subject, reason).At(formatPos(b.Pos))
+					return errs.E(errs.Invalid, "submit run", "%s, %s", subject, reason).At(b.Pos.Place())
 				}
 				masks := b.Kind == plan.KindSink && (b.Mask || s.Mask)
 				switch {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -47,9 +48,6 @@ func AddPools(s *model.Spec, p *plan.Plan) {
 		if pool == (plan.Pool{}) && !slices.ContainsFunc(sl.Blocks, func(name string) bool { return p.Find(name).RunsUserCode() }) {
 			continue
 		}
-		if s.Scaling.Pools == nil {
-			s.Scaling.Pools = map[string]model.Pool{}
-		}
-		s.Scaling.Pools[sl.Name] = model.Pool{Size: pool.Size, SharesNodes: pool.SharesNodes}
+		mapsx.Set(&s.Scaling.Pools, sl.Name, model.Pool{Size: pool.Size, SharesNodes: pool.SharesNodes})
 	}
 }

@@ -2,7 +2,6 @@ package admission
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -13,9 +12,11 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // NewSpec builds a run's spec from a request and the plan of its bundle. It performs every check that does not
@@ -178,10 +179,7 @@ func addConnectors(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.
 			spec.Audiences, spec.TokenStep = append(spec.Audiences, audience), name
 		}
 		if b.UsesLLM() {
-			if spec.Providers == nil {
-				spec.Providers = map[string]string{}
-			}
-			spec.Providers[name] = b.Step.LLM.Provider
+			mapsx.Set(&spec.Providers, name, b.Step.LLM.Provider)
 			if sl.Requires.Memory == 0 { // the step's connections need as much memory as a connector
 				spec.Needs.Memory += plan.ConnectorMemory
 			}
@@ -224,9 +222,7 @@ func addEgress(s *model.Spec, spec *model.SliceSpec, b *plan.Block, addresses []
 			return errs.E(errs.Invalid, "submit run", "block %s connects to %q, which is not HOST:PORT", b.Name, address).WithField("params").
 				WithHint("check the parameter values used in %s", a)
 		}
-		if !slices.Contains(spec.Egress, address) {
-			spec.Egress = append(spec.Egress, address)
-		}
+		spec.Egress = slicesx.AppendNew(spec.Egress, address)
 	}
 	return nil
 }
@@ -245,7 +241,7 @@ func sliceSpec(p *plan.Plan, sl *plan.Slice, kinds map[string]plan.BlockKind) mo
 		Domain: sl.Affinity.Domain, Spread: sl.Affinity.SpreadNode, TimeSec: r.TimeSec,
 	}
 	for _, x := range sl.Secrets {
-		out.Secrets = append(out.Secrets, model.SecretUse{Path: x.Path, Env: x.Env, File: x.File, Auth: x.Auth, Place: formatPos(x.Pos)})
+		out.Secrets = append(out.Secrets, model.SecretUse{Path: x.Path, Env: x.Env, File: x.File, Auth: x.Auth, Place: x.Pos.Place()})
 	}
 	if out.Needs.MilliCPU == 0 {
 		out.Needs.MilliCPU = plan.DefaultMilliCPU
@@ -282,12 +278,4 @@ func AllowIdle(s *model.Spec, p *plan.Plan) {
 	for i, sl := range p.Slices {
 		s.Slices[i].UsesIdle = sl.Requires.MilliCPU == 0 && !slices.ContainsFunc(sl.Blocks, func(b string) bool { return specifiesCPU[b] })
 	}
-}
-
-// formatPos formats a position as file:line:col.
-func formatPos(p plan.Pos) string {
-	if p.File == "" {
-		return ""
-	}
-	return fmt.Sprintf("%s:%d:%d", p.File, p.Line, p.Col)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -38,9 +39,7 @@ func addStream(s *model.Spec, p *plan.Plan, req *apiv1.SubmitRunRequest) error {
 	}
 	for i := range s.Slices {
 		if step := p.ScaledBy(&p.Slices[i]); step != "" {
-			if s.Stream.Copies == nil {
-				s.Stream.Copies = map[string]int32{}
-			}
+			mapsx.Init(&s.Stream.Copies)
 			s.Stream.Copies[step]++
 		}
 		if sl := &s.Slices[i]; sl.List == "" {
@@ -58,10 +57,10 @@ func RejectLocalFiles(p *plan.Plan, overridden []string) error {
 		switch b := &p.Blocks[i]; {
 		case !b.IsStreaming():
 		case b.Kind == plan.KindSource && (b.Connector == nil || slices.Contains(overridden, b.Name)):
-			return errs.E(errs.Invalid, op, "source %s follows local files, which a cluster cannot access", b.Name).At(formatPos(b.Pos)).
+			return errs.E(errs.Invalid, op, "source %s follows local files, which a cluster cannot access", b.Name).At(b.Pos.Place()).
 				WithHint("use an s3:// or smb:// source, or add --local")
 		case b.Kind == plan.KindSink && b.Connector == nil && b.Flow.Numbered:
-			return errs.E(errs.Invalid, op, "sink %s writes a series of files, but a cluster stores only one file per sink", b.Name).At(formatPos(b.Pos)).
+			return errs.E(errs.Invalid, op, "sink %s writes a series of files, but a cluster stores only one file per sink", b.Name).At(b.Pos.Place()).
 				WithHint("write to s3:// or smb://, or to a single JSON lines or CSV file")
 		}
 	}

@@ -35,7 +35,7 @@ func PinSystems(d model.Directory, r barn.Reader, s *model.Spec, p *plan.Plan, o
 		}
 		if x.System == "" || d.System == nil || !s.Linked {
 			return errs.E(errs.Invalid, op, "in a cluster, the step needs a system (a root file system) that has its program").
-				At(formatPos(b.Pos)).WithField("bundle_digest").WithHint(`add @requires(system="NAME"); an operator adds systems with runink system put`)
+				At(b.Pos.Place()).WithField("bundle_digest").WithHint(`add @requires(system="NAME"); an operator adds systems with runink system put`)
 		}
 		version, labels, err := d.System(r, s.Herd, x.System)
 		if err != nil {

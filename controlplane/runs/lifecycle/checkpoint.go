@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Checkpoints is the payload of CmdCheckpoint. It batches the progress of several runs since their last checkpoints.
@@ -77,9 +78,9 @@ func (h Hooks) checkpointOne(tx *barn.Tx, m barn.Meta, c *Checkpoint) (refused s
 		return heldMessage, nil
 	}
 	changed := false // whether the run's State must be written
-	for _, region := range slices.Sorted(maps.Keys(c.Epochs)) {
+	for region, epoch := range mapsx.Sorted(c.Epochs) {
 		r := &st.Regions[region]
-		if r.Epoch != c.Epochs[region] || r.Phase != model.RegionPlaced && r.Phase != model.RegionRunning {
+		if r.Epoch != epoch || r.Phase != model.RegionPlaced && r.Phase != model.RegionRunning {
 			return fmt.Sprintf("region %d is %s at epoch %d", region, r.Phase, r.Epoch), nil
 		}
 		// Reset the retry count only if the attempt has made progress. An attempt that has merely restarted may

@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -46,7 +45,7 @@ func applyTally(tx *barn.Tx, now time.Time, run string) error {
 	st.Blocked, st.Stranded = !tally.Satisfied(), !tally.Satisfied() && !tally.Undecided()
 	var missingTable error
 	if !st.Blocked {
-		if missingTable = metastore.Pin(tx, &spec); errors.Is(missingTable, errs.NotFound) || errors.Is(missingTable, errs.Invalid) {
+		if missingTable = metastore.Pin(tx, &spec); errs.IsAny(missingTable, errs.NotFound, errs.Invalid) {
 			st.Blocked, st.Stranded = true, true
 		} else if missingTable != nil {
 			return missingTable

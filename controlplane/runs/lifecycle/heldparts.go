@@ -64,10 +64,9 @@ func (h Hooks) holdPart(tx *barn.Tx, _ barn.Meta, p PartHold) (none, error) {
 
 // heldKeys returns the keys of a run's holds, in order.
 func heldKeys(r barn.Reader, run string) (keys []string) {
-	r.Range(heldPrefix+run+"/", func(key string, _ barn.Value) bool {
+	for key := range barn.Scan(r, heldPrefix+run+"/") {
 		keys = append(keys, key)
-		return true
-	})
+	}
 	return keys
 }
 

@@ -13,13 +13,11 @@ import (
 // HerdInUse returns the reasons why a herd cannot be deleted. Like HerdRuns and HerdDeleted, it is called from a
 // hook of package identity.
 func HerdInUse(tx *barn.Tx, herd string) (reasons []string) {
-	tx.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
-		id := key[len(model.LivePrefix):]
+	for id := range barn.Names(tx, model.LivePrefix) {
 		if s, ok, err := barn.Get[model.Spec](tx, model.SpecPrefix+id); err == nil && ok && s.Herd == herd {
 			reasons = append(reasons, fmt.Sprintf("its run %s has not finished", id))
 		}
-		return true
-	})
+	}
 	return reasons
 }
 
@@ -49,11 +47,10 @@ func HerdDeleted(tx *barn.Tx, herd string) {
 	for _, prefix := range []string{model.RowCountPrefix, model.UsePrefix} {
 		tx.Range(prefix+herd+"/", func(key string, _ barn.Value) bool { deleteState(tx, key); return true })
 	}
-	tx.Range(model.PositionPrefix+herd+"/", func(key string, _ barn.Value) bool {
+	for key := range barn.Scan(tx, model.PositionPrefix+herd+"/") {
 		if position, ok, err := barn.Get[model.Position](tx, key); ok && err == nil { // A corrupt record references no listing.
 			artifacts.Unref(tx, position.Digest, PositionOwner(key))
 		}
 		deleteState(tx, key)
-		return true
-	})
+	}
 }

@@ -1,11 +1,10 @@
 package lifecycle
 
 import (
-	"slices"
-
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // The manifest of a sink that keeps a copy lasts only as long as it can be committed. Its file names come from the rows,
@@ -44,7 +43,7 @@ func (a *runAttempts) dropManifest(spec *model.Spec, sink string) error {
 	if err != nil {
 		return err
 	}
-	s.Parts = slices.DeleteFunc(slices.Clone(s.Parts), func(p model.Part) bool { return p == manifest })
+	s.Parts = slicesx.Without(s.Parts, func(p model.Part) bool { return p == manifest })
 	if err := barn.Put(a.tx, model.SliceKey(a.run, manifest.Slice), s); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/runink/runink/controlplane/artifacts"
@@ -11,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/release"
 )
 
@@ -267,15 +269,11 @@ func (h Hooks) nodeLabel(tx *barn.Tx, _ barn.Meta, p LabelRequest) (none, error)
 	if err != nil {
 		return none{}, err
 	}
-	if ns.Labels == nil {
-		ns.Labels = map[string]string{}
-	}
+	mapsx.Init(&ns.Labels)
 	for _, k := range p.Remove {
 		delete(ns.Labels, k)
 	}
-	for k, v := range p.Set {
-		ns.Labels[k] = v
-	}
+	maps.Copy(ns.Labels, p.Set)
 	return none{}, barn.Put(tx, model.NodePrefix+p.Node, ns)
 }
 

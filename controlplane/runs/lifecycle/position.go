@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 func positionKey(s *model.Spec, source string) string {
@@ -30,10 +31,7 @@ func (h Hooks) recordStartPosition(tx *barn.Tx, spec *model.Spec, st *model.Stat
 	if err != nil {
 		return err
 	}
-	if st.StartPositions == nil {
-		st.StartPositions = map[string]model.Position{}
-	}
-	st.StartPositions[sl.List] = position
+	mapsx.Set(&st.StartPositions, sl.List, position)
 	return nil
 }
 

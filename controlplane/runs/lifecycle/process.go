@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // processesOf combines the slices of a placement into processes. It returns the members of each process that has
@@ -13,10 +14,7 @@ func processesOf(spec *model.Spec, g *PlacedGroup) map[string][]string {
 	}
 	byNode, processes := map[string]map[string]bool{}, map[string][]string{}
 	for _, as := range g.Assign {
-		if byNode[as.Node] == nil {
-			byNode[as.Node] = map[string]bool{}
-		}
-		byNode[as.Node][as.Slice] = true
+		mapsx.Inner(byNode, as.Node)[as.Slice] = true
 	}
 	for _, onNode := range byNode {
 		for _, members := range spec.Processes(onNode) {

@@ -1,20 +1,19 @@
 package lifecycle
 
 import (
-	"strings"
-
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 )
 
 // SkipEpochs keeps unfinished runs from using an epoch that a lost leader has given to a node. Attempts that are
 // placed keep their epochs, and so keep running.
-func SkipEpochs(tx *barn.Tx) (err error) {
-	tx.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
-		err = skipEpochsOf(tx, strings.TrimPrefix(key, model.LivePrefix))
-		return err == nil
-	})
-	return err
+func SkipEpochs(tx *barn.Tx) error {
+	for id := range barn.Names(tx, model.LivePrefix) {
+		if err := skipEpochsOf(tx, id); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func skipEpochsOf(tx *barn.Tx, run string) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -65,10 +66,7 @@ func (o *openRuns) get(run string) (*runAttempts, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.byRun == nil {
-		o.byRun = map[string]*runAttempts{}
-	}
-	o.byRun[run] = a
+	mapsx.Set(&o.byRun, run, a)
 	o.order = append(o.order, a)
 	return a, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // record is a row of the stream or rollback table, opened for modification.
@@ -47,9 +48,9 @@ func openRollback(r barn.Reader, herd, name string) (s *rollbackRecord, err erro
 // garbage-collected unless they have other references.
 func (r *record[T]) save(tx *barn.Tx, now time.Time, blobs map[string]int64) error {
 	owner := model.StreamOwner(r.key)
-	for _, digest := range slices.Sorted(maps.Keys(blobs)) {
+	for digest, blob := range mapsx.Sorted(blobs) {
 		if _, referenced := r.blobs[digest]; !referenced {
-			if err := artifacts.Adopt(tx, now, digest, blobs[digest], r.herd, owner); err != nil {
+			if err := artifacts.Adopt(tx, now, digest, blob, r.herd, owner); err != nil {
 				return err
 			}
 		}
@@ -323,13 +324,7 @@ func deleteStream(tx *barn.Tx, _ barn.Meta, p StreamName) (none, error) {
 
 // DeleteStreams deletes all streams of a herd. The herd must have no live runs.
 func DeleteStreams(tx *barn.Tx, herd string) (err error) {
-	prefix := model.StreamKey(model.StreamPrefix, herd, "")
-	var names []string
-	tx.Range(prefix, func(key string, _ barn.Value) bool {
-		names = append(names, key[len(prefix):])
-		return true
-	})
-	for _, name := range names {
+	for _, name := range slices.Collect(barn.Names(tx, model.StreamKey(model.StreamPrefix, herd, ""))) {
 		stream, streamErr := openStream(tx, herd, name)
 		rollback, rollbackErr := openRollback(tx, herd, name)
 		err = cmp.Or(err, streamErr, rollbackErr, stream.delete(tx), rollback.delete(tx))

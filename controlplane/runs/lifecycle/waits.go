@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // SetWait records that a run's slices are waiting for an external resource, and why. An empty reason clears the
@@ -13,10 +14,7 @@ func SetWait(tx *barn.Tx, run, resource, reason string) error {
 	if err != nil || !ok || st.Final() || st.Waits[resource] == reason {
 		return err
 	}
-	if st.Waits == nil {
-		st.Waits = map[string]string{}
-	}
-	st.Waits[resource] = reason
+	mapsx.Set(&st.Waits, resource, reason)
 	if reason == "" {
 		delete(st.Waits, resource)
 	}

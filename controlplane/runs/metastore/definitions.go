@@ -2,7 +2,6 @@ package metastore
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // external lets a submission or an event find the external tables without reading the others.
@@ -45,13 +45,13 @@ func Define(tx *barn.Tx, m barn.Meta, n Name, d *table.Definition, schema table.
 //
 // Errors: Invalid.
 func CheckDefinitions(r barn.Reader, herd string, digests map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(digests)) {
+	for name, digest := range mapsx.Sorted(digests) {
 		n := NameIn(herd, name)
 		t, _, err := Find(r, n)
 		if err != nil {
 			return err
 		}
-		if t.Definition == nil || t.Definition.Digest() != digests[name] {
+		if t.Definition == nil || t.Definition.Digest() != digest {
 			return errs.E(errs.Invalid, "submit run", "herd %s does not have the definition of %s that the pipeline was compiled with", n.Herd, n.Table).
 				WithHint("rebuild the bundle, or add the schedule again")
 		}

@@ -7,7 +7,9 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/data/table"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // A table records from which columns of other tables its own derive, at any distance. A mark that is added later thereby reaches
@@ -68,8 +70,8 @@ func (o Origins) equal(other Origins) bool { return maps.EqualFunc(o, other, sli
 // Marks returns the marks that the columns inherit. marksOf returns those of a table.
 func (o Origins) Marks(marksOf func(table string) ([]plan.Field, error)) (inherited []plan.Field, err error) {
 	byTable := map[string][]plan.Field{}
-	for _, column := range slices.Sorted(maps.Keys(o)) { // Replicas must choose the same mask.
-		for _, from := range o[column] {
+	for column, value := range mapsx.Sorted(o) { // Replicas must choose the same mask.
+		for _, from := range value {
 			marks, isKnown := byTable[from.Table]
 			if !isKnown {
 				if marks, err = marksOf(from.Table); err != nil {
@@ -185,7 +187,7 @@ func (n Name) mark(tx *barn.Tx, marks []plan.Field) (before table.Schema, _ erro
 
 // spreadMarks passes on those marks that the table's previous schema lacked. Only then does it visit the other tables.
 func (n Name) spreadMarks(tx *barn.Tx, before table.Schema, marks []plan.Field) error {
-	added := slices.DeleteFunc(slices.Clone(marks), func(f plan.Field) bool { return plan.FieldIndex(before.Marks(), f.Name) >= 0 })
+	added := slicesx.Without(marks, func(f plan.Field) bool { return plan.FieldIndex(before.Marks(), f.Name) >= 0 })
 	if len(added) == 0 {
 		return nil
 	}

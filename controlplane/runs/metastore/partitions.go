@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // The files of a partitioned table belong to its partitions, and not to its versions. A commit therefore reads and writes
@@ -147,7 +148,7 @@ func (t *Table) overwrite(tx *barn.Tx, m barn.Meta, v Version, target Partition,
 
 // withoutEmpty returns the files that have rows. It keeps one of the others as Table.Empty.
 func (t *Table) withoutEmpty(tx *barn.Tx, files []File) []File {
-	return slices.DeleteFunc(slices.Clone(files), func(f File) bool {
+	return slicesx.Without(files, func(f File) bool {
 		if f.Rows == 0 && t.Empty == nil {
 			t.Empty = &f
 			artifacts.Ref(tx, f.Digest, t.owner())

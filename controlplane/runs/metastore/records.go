@@ -253,10 +253,8 @@ func (t *Table) History(r barn.Reader) ([]Entry, error) {
 
 // HerdInUse returns the reasons why a herd cannot be deleted.
 func HerdInUse(tx *barn.Tx, herd string) (reasons []string) {
-	prefix := Prefix + herd + "/"
-	tx.Range(prefix, func(key string, _ barn.Value) bool {
-		reasons = append(reasons, "it has the table "+key[len(prefix):])
-		return true
-	})
+	for name := range barn.Names(tx, Prefix+herd+"/") {
+		reasons = append(reasons, "it has the table "+name)
+	}
 	return reasons
 }

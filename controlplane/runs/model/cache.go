@@ -3,7 +3,6 @@ package model
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -116,18 +115,16 @@ func (d *Cache) Slice(r barn.Reader, run, name string) (SliceState, bool, error)
 }
 
 // AllSlices returns a run's slices, sorted by name.
-func (d *Cache) AllSlices(r barn.Reader, run string) ([]NamedSlice, error) {
-	var out []NamedSlice
-	var err error
+func (d *Cache) AllSlices(r barn.Reader, run string) (out []NamedSlice, _ error) {
 	prefix := SlicePrefix + run + "/"
-	r.Range(prefix, func(key string, v barn.Value) bool {
-		var s *SliceState
-		if s, err = d.slices.decode(key, v); err == nil {
-			out = append(out, NamedSlice{strings.TrimPrefix(key, prefix), *s})
+	for key, v := range barn.Scan(r, prefix) {
+		s, err := d.slices.decode(key, v)
+		if err != nil {
+			return out, err
 		}
-		return err == nil
-	})
-	return out, err
+		out = append(out, NamedSlice{key[len(prefix):], *s})
+	}
+	return out, nil
 }
 
 // Node returns a node's state, or the zero value if it has none.

@@ -43,9 +43,7 @@ func NewestKey(s *Spec) string {
 
 // CountRuns returns the number of stored runs, and how many of them are unfinished.
 func CountRuns(r barn.Reader) (all, live int) {
-	r.Range(SpecPrefix, func(string, barn.Value) bool { all++; return true })
-	r.Range(LivePrefix, func(string, barn.Value) bool { live++; return true })
-	return all, live
+	return barn.CountUpTo(r, SpecPrefix, math.MaxInt), barn.CountUpTo(r, LivePrefix, math.MaxInt)
 }
 
 // Submitted returns the log index at which an unfinished run was submitted, or 0 for any other run.

@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -149,12 +150,8 @@ func (n *NodeState) IsSubmitHost() bool { return n.Labels[LabelSubmit] == "true"
 // AllLabels merges the agent's labels with the operators' labels, which take precedence.
 func (n *NodeState) AllLabels(name string) map[string]string {
 	all := make(map[string]string, len(n.Labels)+len(n.AgentLabels)+2)
-	for k, v := range n.AgentLabels {
-		all[k] = v
-	}
-	for k, v := range n.Labels {
-		all[k] = v
-	}
+	maps.Copy(all, n.AgentLabels)
+	maps.Copy(all, n.Labels)
 	all[LabelNode] = name
 	return all
 }
@@ -234,13 +231,7 @@ func LicencesInUse(r barn.Reader) (scheduler.Named, error) {
 }
 
 // HasPlacedSlices reports whether any slice is placed on the node.
-func HasPlacedSlices(r barn.Reader, node string) (found bool) {
-	r.Range(PlacedPrefix+node+"/", func(string, barn.Value) bool {
-		found = true
-		return false
-	})
-	return found
-}
+func HasPlacedSlices(r barn.Reader, node string) bool { return barn.Any(r, PlacedPrefix+node+"/") }
 
 func UsedOn(r barn.Reader, node string) (scheduler.Resources, error) {
 	var sum scheduler.Resources

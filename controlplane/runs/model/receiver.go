@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"net"
 	"net/url"
 	"strconv"
@@ -37,10 +38,7 @@ func ParseReceiver(address string) (Receiver, error) {
 	if u.Scheme != "fluent" || u.Hostname() == "" || u.User != nil || u.Path != "" || u.RawQuery != "" || u.Fragment != "" {
 		return invalid("expected fluent://HOST:PORT")
 	}
-	port := u.Port()
-	if port == "" {
-		port = fluentPort
-	}
+	port := cmp.Or(u.Port(), fluentPort)
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return invalid("invalid port")
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 const (
@@ -21,9 +22,7 @@ const (
 func (n *NodeState) Allocatable() scheduler.Resources {
 	var counts map[string]int64
 	add := func(name string, count int64) {
-		if counts == nil {
-			counts = map[string]int64{}
-		}
+		mapsx.Init(&counts)
 		counts[name] += count
 	}
 	for _, kind := range n.GPUTypes() {

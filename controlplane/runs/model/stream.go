@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/data/quality"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -100,10 +101,7 @@ type Progress struct {
 
 // AddCount adds c to a block's counters.
 func (p *Progress) AddCount(block string, c checkpoint.Count) {
-	if p.Counts == nil {
-		p.Counts = map[string]checkpoint.Count{}
-	}
-	p.Counts[block] = p.Counts[block].Plus(c)
+	mapsx.Set(&p.Counts, block, p.Counts[block].Plus(c))
 }
 
 // Totals returns the counters in the form that batch runs use.

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -120,7 +121,7 @@ func (p *placer) drain(ctx context.Context) error {
 		ns := p.nodes[name]
 		reasons[name] = "is being drained: " + ns.WhyDraining()
 	}
-	for _, name := range slices.Sorted(maps.Keys(reasons)) {
+	for name, reason := range mapsx.Sorted(reasons) {
 		moving := map[string]bool{}
 		evictions := map[string]lifecycle.Eviction{}
 		for key, pl := range p.placed[name] {
@@ -134,13 +135,13 @@ func (p *placer) drain(ctx context.Context) error {
 				moving[id] = true
 				continue
 			}
-			evictions[id] = lifecycle.Eviction{Run: run, Region: pl.Region, Epoch: pl.Epoch, Reason: "node " + name + " " + reasons[name]}
+			evictions[id] = lifecycle.Eviction{Run: run, Region: pl.Region, Epoch: pl.Epoch, Reason: "node " + name + " " + reason}
 		}
-		for _, id := range slices.Sorted(maps.Keys(evictions)) {
+		for id, eviction := range mapsx.Sorted(evictions) {
 			if len(moving) >= maxConcurrentEvictions {
 				break
 			}
-			if err := p.cfg.Propose(ctx, lifecycle.CmdEvict, true, evictions[id], nil); err != nil {
+			if err := p.cfg.Propose(ctx, lifecycle.CmdEvict, true, eviction, nil); err != nil {
 				return err
 			}
 			moving[id] = true

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -410,10 +411,7 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 	if err != nil {
 		return err
 	}
-	if p.placed[node] == nil {
-		p.placed[node] = map[string]model.Placed{}
-	}
-	p.placed[node][run+"/"+slice] = pl
+	mapsx.Inner(p.placed, node)[run+"/"+slice] = pl
 	sl := spec.Slice(slice)
 	if sl == nil { // v is newer than the event, and the job has been requeued with fewer slices
 		sl = &model.SliceSpec{Name: slice}

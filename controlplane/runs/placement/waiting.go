@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/wake"
 )
 
 // waitQueue guards the scheduler's Queue with a mutex. The placement loop updates it, and other goroutines ask it
@@ -94,7 +95,6 @@ func (w *waitQueue) balance(st *scheduler.State, pools []*scheduler.Pool, stoppi
 
 func (w *waitQueue) notify() {
 	if w.queue.ReasonsChanged() {
-		close(w.changed)
-		w.changed = make(chan struct{})
+		wake.All(&w.changed)
 	}
 }

@@ -2,7 +2,6 @@ package runstest
 
 import (
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"net/netip"
@@ -82,15 +81,7 @@ func New(t testing.TB) *Machine {
 }
 
 func (m *Machine) Do(kind string, payload, out any) error {
-	data, err := json.Marshal(payload)
-	if err != nil {
-		return err
-	}
-	r, err := m.Barn.Propose(context.Background(), barn.Command{Kind: kind, Version: 1, Payload: data, Principal: "test", Time: time.Now()})
-	if err != nil || out == nil {
-		return err
-	}
-	return json.Unmarshal(r.Data, out)
+	return m.Barn.ProposeJSON(context.Background(), barn.Command{Kind: kind, Version: 1, Principal: "test", Time: time.Now()}, payload, out)
 }
 
 // WithRun returns a Machine with a ready node "a" in boot "b", and a run "r" with the given slices.

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 // nodeStream is the state of one Attend call. It holds the newest unsent order for each of the node's slices.
@@ -28,7 +29,7 @@ func (n *nodeStream) send(o *apiv1.SliceOrder) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.orders[o.Key] = o
-	signal(n.wake)
+	wake.Up(n.wake)
 }
 
 // Attend receives checkpoint reports from a node's slices and sends orders to them. It returns when the call ends or

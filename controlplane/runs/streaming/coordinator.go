@@ -30,6 +30,7 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -43,6 +44,7 @@ import (
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/wake"
 )
 
 // Blobs is the part of the artifact store that a Coordinator uses.
@@ -118,22 +120,13 @@ func (c *Coordinator) MarkDirty(id string) {
 
 func (c *Coordinator) markDirty(r *run) {
 	c.dirty[r.spec.ID] = r
-	signal(c.wake)
+	wake.Up(c.wake)
 }
 
 func (c *Coordinator) markAllDirty() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for id, r := range c.runs {
-		c.dirty[id] = r
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	maps.Copy(c.dirty, c.runs)
 }
 
 // batchBytes is the size at which no more runs are added to an entry.
@@ -185,7 +178,7 @@ func (c *Coordinator) collectReady(v barn.View) (batch []json.RawMessage, runs [
 	size := 0
 	for id, r := range c.dirty {
 		if size >= batchBytes {
-			signal(c.wake)
+			wake.Up(c.wake)
 			break
 		}
 		delete(c.dirty, id)

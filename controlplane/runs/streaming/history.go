@@ -2,13 +2,14 @@ package streaming
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -28,7 +29,7 @@ type historyPoint struct {
 }
 
 func (r *run) recordHistory(s *model.Stream, now time.Time) {
-	p := historyPoint{StreamPoint: &apiv1.StreamPoint{Time: timestamp(now), StateBytes: s.StateBytes()}, stuck: r.commitError != ""}
+	p := historyPoint{StreamPoint: &apiv1.StreamPoint{Time: apiclient.Timestamp(now), StateBytes: s.StateBytes()}, stuck: r.commitError != ""}
 	if s.N > 0 {
 		p.CheckpointAgeSeconds = max(now.Sub(s.Time).Seconds(), 0)
 	}
@@ -73,9 +74,9 @@ func sliceLoads(history []historyPoint) (loads []*apiv1.StreamSlice) {
 	}
 	from, to := history[len(history)-2], history[len(history)-1]
 	elapsed := max(to.Time.AsTime().Sub(from.Time.AsTime()), 1)
-	for _, name := range slices.Sorted(maps.Keys(to.busy)) {
-		if before, ok := from.busy[name]; ok && before <= to.busy[name] {
-			loads = append(loads, &apiv1.StreamSlice{Name: name, Busy: min(float64(to.busy[name]-before)/float64(elapsed), 1)})
+	for name, busy := range mapsx.Sorted(to.busy) {
+		if before, ok := from.busy[name]; ok && before <= busy {
+			loads = append(loads, &apiv1.StreamSlice{Name: name, Busy: min(float64(busy-before)/float64(elapsed), 1)})
 		}
 	}
 	return loads
@@ -109,7 +110,7 @@ func (l *checkpointLog) propose(p *plan.Plan, reports []checkpoint.Report, took 
 // confirm logs the proposed checkpoint if the stream has committed it.
 func (l *checkpointLog) confirm(s *model.Stream) {
 	if c := l.proposed; c != nil && c.Number == s.N {
-		c.Committed, c.StateBytes = timestamp(s.Time), s.StateBytes()
+		c.Committed, c.StateBytes = apiclient.Timestamp(s.Time), s.StateBytes()
 		kept := l.committed[:min(len(l.committed), loggedCheckpoints-1)]
 		l.committed, l.proposed = append([]*apiv1.StreamCheckpoint{c}, kept...), nil
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
 	"maps"
@@ -16,7 +15,9 @@ import (
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 )
 
 // An output that is stored in the cluster gains a part at every checkpoint. Parts are merged to keep their number
@@ -31,9 +32,7 @@ const (
 func (c *Coordinator) mergeLoop(ctx context.Context) error {
 	var cutoff retention.Cutoff
 	for {
-		select {
-		case <-time.After(c.cfg.TimeScale.Apply(mergeInterval)):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, c.cfg.TimeScale.Apply(mergeInterval)) != nil {
 			return nil
 		}
 		c.mu.Lock()
@@ -112,7 +111,7 @@ func (c *Coordinator) join(ctx context.Context, herd string, parts []model.Part)
 	if err := c.copyParts(ctx, sum, parts); err != nil {
 		return merged, err
 	}
-	merged.Digest = "sha256:" + hex.EncodeToString(sum.Sum(nil))
+	merged.Digest = blobdir.Digest(sum)
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() { w.CloseWithError(c.copyParts(ctx, w, parts)) }()

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/data/quality"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -79,8 +80,8 @@ func (c *Coordinator) advanceRun(v barn.View, r *run) (*lifecycle.Checkpoint, er
 	r.round.Request(s.ForcedCheckpoint)
 	now := time.Now()
 	ready := &lifecycle.Checkpoint{Run: r.spec.ID, Epochs: map[int]uint64{}}
-	for _, name := range slices.Sorted(maps.Keys(r.attempts)) {
-		if err := r.attempts[name].collect(ready, r.round, s, now.Add(-c.maxAge())); err != nil {
+	for _, attempt := range mapsx.Sorted(r.attempts) {
+		if err := attempt.collect(ready, r.round, s, now.Add(-c.maxAge())); err != nil {
 			return nil, err
 		}
 	}

@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // A step is scaled up when the lag has grown for scaleUpWindow, and scaled down when the run has easily kept up for
@@ -57,13 +60,13 @@ func decideScale(scales map[string]plan.Scaling, history []sample) (step string,
 	}
 	// Do not scale down a run that still has lag. The run is still catching up, even if one of its steps is mostly
 	// idle.
-	behind := slices.DeleteFunc(slices.Clone(history), func(s sample) bool { return s.lag == 0 })
+	behind := slicesx.Without(history, func(s sample) bool { return s.lag == 0 })
 	if len(history) < scaleDownSamples || 2*len(behind) > len(history) || last.lag > 0 {
 		return "", 0, ""
 	}
-	for _, step := range slices.Sorted(maps.Keys(scales)) {
-		if all := utilization(history[0], last, step); len(all) > scales[step].Min && slices.Max(all) < lowUtilization {
-			return step, max((len(all)+1)/2, scales[step].Min), ""
+	for step, scaling := range mapsx.Sorted(scales) {
+		if all := utilization(history[0], last, step); len(all) > scaling.Min && slices.Max(all) < lowUtilization {
+			return step, max((len(all)+1)/2, scaling.Min), ""
 		}
 	}
 	return "", 0, ""
@@ -71,7 +74,7 @@ func decideScale(scales map[string]plan.Scaling, history []sample) (step string,
 
 // mostly reports whether holds is true for at least 80% of the elements.
 func mostly[T any](all []T, holds func(T) bool) bool {
-	return 5*len(slices.DeleteFunc(slices.Clone(all), holds)) <= len(all)
+	return 5*len(slicesx.Without(all, holds)) <= len(all)
 }
 
 func scaleUp(scales map[string]plan.Scaling, first, last sample) (step string, copies int, limit string) {
@@ -99,9 +102,7 @@ func scaleUp(scales map[string]plan.Scaling, first, last sample) (step string, c
 
 func (c *Coordinator) autoscale(ctx context.Context) error {
 	for {
-		select {
-		case <-time.After(c.cfg.TimeScale.Apply(sampleInterval)):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, c.cfg.TimeScale.Apply(sampleInterval)) != nil {
 			return nil
 		}
 		v, err := c.cfg.Barn.View(ctx, barn.Stale)

@@ -3,29 +3,20 @@ package streaming
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
-func timestamp(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
-}
-
 // CommittedStatus returns the part of a stream's status that is stored in Barn and therefore known to every replica.
 func CommittedStatus(s *model.Stream) *apiv1.StreamStatus {
-	out := &apiv1.StreamStatus{Id: s.ID, Checkpoint: s.N, Committed: timestamp(s.Time), StateBytes: s.StateBytes(), Stopping: s.Live && s.Stop}
+	out := &apiv1.StreamStatus{Id: s.ID, Checkpoint: s.N, Committed: apiclient.Timestamp(s.Time), StateBytes: s.StateBytes(), Stopping: s.Live && s.Stop}
 	for _, o := range s.Outputs {
 		out.UnpublishedRows += o.Unpublished()
 	}
@@ -34,7 +25,7 @@ func CommittedStatus(s *model.Stream) *apiv1.StreamStatus {
 
 // EndedStatus returns the status of a run that does not currently own its pipeline's stream.
 func EndedStatus(p *model.Progress) *apiv1.StreamStatus {
-	return &apiv1.StreamStatus{Id: p.ID, Checkpoint: p.N, Committed: timestamp(p.Time)}
+	return &apiv1.StreamStatus{Id: p.ID, Checkpoint: p.N, Committed: apiclient.Timestamp(p.Time)}
 }
 
 // Describe adds the status reported by a live run's slices to out.
@@ -51,8 +42,7 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 	r.checkpoints.confirm(s)
 	out.Behind, out.Slices, out.Checkpoints = fallsBehind(r.history), sliceLoads(r.history), r.checkpoints.committed
 	sources, steps := map[string]checkpoint.Source{}, map[string]checkpoint.Step{}
-	for _, name := range slices.Sorted(maps.Keys(r.attempts)) {
-		attempt := r.attempts[name]
+	for name, attempt := range mapsx.Sorted(r.attempts) {
 		if attempt.latest.Problem != "" {
 			out.Findings = append(out.Findings, fmt.Sprintf("slice %s is waiting for the blob store: %s", name, attempt.latest.Problem))
 		}
@@ -75,7 +65,7 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 			split := cmp.Or(x.Slowest, &checkpoint.Split{})
 			out.Lag, out.Sources = out.Lag+x.Lag, append(out.Sources, &apiv1.StreamSource{
 				Block: b.Name, Lag: x.Lag, Splits: int32(x.Splits), Problem: x.Problem, Paused: x.Paused,
-				Slowest: split.Name, SlowestTime: timestamp(split.Time), SlowestAtEnd: split.AtEnd,
+				Slowest: split.Name, SlowestTime: apiclient.Timestamp(split.Time), SlowestAtEnd: split.AtEnd,
 			})
 			if x.Problem != "" {
 				out.Findings = append(out.Findings, fmt.Sprintf("cannot read source %s; retrying: %s", b.Name, x.Problem))
@@ -87,7 +77,7 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 			out.Sinks = append(out.Sinks, &apiv1.StreamSink{Block: b.Name, UnpublishedRows: o.Unpublished(), Queued: int32(len(o.Queue)), MaxQueued: checkpoint.MaxQueued})
 		}
 		if x, ok := steps[b.Name]; ok {
-			out.Steps = append(out.Steps, &apiv1.StreamStep{Block: b.Name, Watermark: timestamp(x.Watermark), Due: timestamp(x.Due), Keys: x.Keys, Bytes: x.Bytes})
+			out.Steps = append(out.Steps, &apiv1.StreamStep{Block: b.Name, Watermark: apiclient.Timestamp(x.Watermark), Due: apiclient.Timestamp(x.Due), Keys: x.Keys, Bytes: x.Bytes})
 			if !x.Due.IsZero() {
 				out.Findings = append(out.Findings, explainOpenWindow(r.plan, x, sources))
 			}

@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // filter selects annotations. A field with the zero value matches everything.
@@ -164,9 +165,7 @@ func (c *summaryCache) get(digest string) *summary {
 func (c *summaryCache) put(digest string, s *summary) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.byDigest == nil {
-		c.byDigest = map[string]*summary{}
-	}
+	mapsx.Init(&c.byDigest)
 	if len(c.byDigest) >= maxSummaries {
 		for victim := range c.byDigest { // evict one arbitrary entry, so that a scan larger than the cache still gets mostly hits
 			delete(c.byDigest, victim)

@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 )
 
 const (
@@ -137,9 +138,7 @@ func (s *server) Lead(ctx context.Context) error {
 		if prevErr := s.moveErr.Swap(&err); err != nil && ctx.Err() == nil && (prevErr == nil || *prevErr == nil) {
 			s.h.Log.Warn("cannot move annotations to their store; retrying", "err", err)
 		}
-		select {
-		case <-time.After(moveInterval):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, moveInterval) != nil {
 			return nil
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,6 +25,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/iolock"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 const (
@@ -102,7 +102,7 @@ func (s *server) List(ctx context.Context, req *v1.ListAnnotationsRequest) (*v1.
 	if err != nil {
 		return nil, err
 	}
-	f.masked = slices.DeleteFunc(slices.Clone(f.herds), caller.CanReadPersonalData)
+	f.masked = slicesx.Without(f.herds, caller.CanReadPersonalData)
 	if token := req.GetPageToken(); token != "" {
 		if f.after, err = parseID("page_token", token); err != nil {
 			return nil, err
@@ -157,7 +157,7 @@ func (s *server) requireRun(ctx context.Context, v barn.View, stores []store, f 
 		if known {
 			break
 		}
-		if err := backend.each(ctx, &filter{herds: f.herds, criteria: criteria{run: f.run}}, 1, func(*row) bool { known = true; return false }); err != nil {
+		if err := backend.each(ctx, &filter{herds: f.herds, run: f.run}, 1, func(*row) bool { known = true; return false }); err != nil {
 			return errs.Wrap(opList, err)
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
-	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/internal/errs"
 )
@@ -274,6 +273,6 @@ func setStore(tx *barn.Tx, m barn.Meta, p setStorePayload) (done bool, err error
 // backup.
 func keepDatabase(backup *barn.Tx, current barn.View) {
 	for _, key := range []string{string(settings), string(lastMoved), secrets.ClusterSecretKey(passwordPath)} {
-		service.PreservePrefix(backup, current, key)
+		backup.ReplaceAll(current, key)
 	}
 }

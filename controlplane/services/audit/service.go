@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Service defines AuditService.
@@ -50,10 +51,7 @@ func (a *server) List(ctx context.Context, req *v1.ListAuditRequest) (*v1.ListAu
 	if err != nil {
 		return nil, err
 	}
-	limit := int(req.GetLimit())
-	if limit == 0 {
-		limit = defaultAuditLimit
-	}
+	limit := cmp.Or(int(req.GetLimit()), defaultAuditLimit)
 	out := &v1.ListAuditResponse{}
 	pattern := actionPattern(req.GetAction())
 	collect := func(key string, val barn.Value) bool {
@@ -169,10 +167,7 @@ func auditEntry(key string, val barn.Value) (*v1.AuditEntry, error) {
 		Outcome: r.Outcome, RequestId: r.RequestID, Detail: r.Detail,
 	}
 	if r.Reason != "" {
-		if e.Detail == nil {
-			e.Detail = map[string]string{}
-		}
-		e.Detail["reason"] = r.Reason
+		mapsx.Set(&e.Detail, "reason", r.Reason)
 	}
 	return e, nil
 }

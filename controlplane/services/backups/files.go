@@ -119,4 +119,4 @@ func readList(ctx context.Context, folder backupstore.Store, b backup, names map
 	})
 }
 
-func isDamage(err error) bool { return errors.Is(err, errs.NotFound) || errors.Is(err, errs.Corrupt) }
+func isDamage(err error) bool { return errs.IsAny(err, errs.NotFound, errs.Corrupt) }

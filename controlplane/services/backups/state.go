@@ -10,7 +10,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
-	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
 )
@@ -213,7 +212,7 @@ func leaveFolder(tx *barn.Tx) error {
 
 // keepState preserves the settings and the list of backups during a restore, which does not change the store.
 func keepState(restored *barn.Tx, current barn.View) {
-	service.PreservePrefix(restored, current, string(states))
+	restored.ReplaceAll(current, string(states))
 	secrets.KeepClusterSecrets(restored, current, keysPath)
 }
 

@@ -105,7 +105,7 @@ func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string, bl
 		}
 		g.Go(func() error {
 			err := r.saveArtifact(copyCtx, blob, exists)
-			if errors.Is(err, errLost) || errors.Is(err, errUnavailable) {
+			if errs.IsAny(err, errLost, errUnavailable) {
 				lacking[i] = err
 				return nil
 			}

@@ -305,7 +305,7 @@ func (s *server) Download(req *v1.DownloadBlobRequest, stream grpc.ServerStreami
 	buf := make([]byte, artifacts.ChunkSize)
 	for first := true; ; first = false {
 		n, err := io.ReadFull(r, buf)
-		atEnd := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		atEnd := errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF)
 		if err != nil && !atEnd {
 			return readError(op, err) // the bytes before the error may be damaged too
 		}
@@ -323,7 +323,7 @@ func (s *server) Download(req *v1.DownloadBlobRequest, stream grpc.ServerStreami
 // readError wraps an error that occurred while reading a blob. The result is retryable unless the blob is corrupt
 // or lost.
 func readError(op string, err error) error {
-	if errors.Is(err, errs.Corrupt) || errors.Is(err, errs.NotFound) {
+	if errs.IsAny(err, errs.Corrupt, errs.NotFound) {
 		return errs.Wrap(op, err)
 	}
 	return errs.E(errs.Unavailable, op, "%w", err)

@@ -28,7 +28,7 @@ const storeTimeout = 20 * time.Second
 
 // keepStore preserves the current store settings during a restore, because the blobs are in that store.
 func keepStore(backup *barn.Tx, current barn.View) {
-	service.PreservePrefix(backup, current, artifacts.SettingKey)
+	backup.ReplaceAll(current, artifacts.SettingKey)
 	secrets.KeepClusterSecrets(backup, current, artifacts.KeysPath)
 }
 

@@ -178,7 +178,7 @@ func deleteDataset(tx *barn.Tx, _ barn.Meta, name string) (none, error) {
 func removeEntry(tx *barn.Tx, key string) {
 	entries.Delete(tx, key)
 	for _, table := range []string{string(versions), string(checks), governance.UserPrefix} {
-		tx.Range(table+key+"/", func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+		tx.DeleteAll(table + key + "/")
 	}
 }
 

@@ -3,7 +3,6 @@ package catalog
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -170,8 +169,8 @@ func (s *Server) collectRun(ctx context.Context, v barn.View, run string, b *ing
 			continue
 		}
 		u := datasetUse{
-			Report: Report{Herd: rec.Herd, URI: n.Name, Time: rec.Time, Reporter: governance.KindPipeline + " " + rec.Name, Written: n.Written},
-			User:   governance.DatasetUsage{Kind: governance.KindPipeline, Name: rec.Name, Run: run, Time: rec.Time, Succeeded: true, URI: n.Name, Template: n.Name, Digest: n.Digest},
+			Herd: rec.Herd, URI: n.Name, Time: rec.Time, Reporter: governance.KindPipeline + " " + rec.Name, Written: n.Written,
+			User: governance.DatasetUsage{Kind: governance.KindPipeline, Name: rec.Name, Run: run, Time: rec.Time, Succeeded: true, URI: n.Name, Template: n.Name, Digest: n.Digest},
 		}
 		if len(blocks) == len(rec.Nodes) {
 			u.describe(p, dataset.PortOf(p, blocks[i], spec.Params))
@@ -200,7 +199,7 @@ func (s *Server) collectRun(ctx context.Context, v barn.View, run string, b *ing
 // IsBundleLost reports whether an error from reading a run's bundle is permanent. Retrying after a permanent error
 // would block all later runs.
 func IsBundleLost(err error) bool {
-	return errors.Is(err, errs.NotFound) || errors.Is(err, errs.Invalid) || errors.Is(err, errs.Corrupt) || errors.Is(err, errs.Unimplemented)
+	return errs.IsAny(err, errs.NotFound, errs.Invalid, errs.Corrupt, errs.Unimplemented)
 }
 
 func (u *datasetUse) describe(p *plan.Plan, port dataset.Port) {

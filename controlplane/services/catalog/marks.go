@@ -268,10 +268,9 @@ func renamedMarks(source dataset.Port, marks, written []plan.Field) (renamed []p
 func candidateKeys(r barn.Reader, herd, uri string) (keys []string) {
 	keyOf := func(uri string) string { return governance.DatasetKey(governance.DatasetID(herd, uri)) }
 	addAll := func(prefix string) {
-		r.Range(string(entries)+keyOf(prefix), func(key string, _ barn.Value) bool {
+		for key := range barn.Scan(r, string(entries)+keyOf(prefix)) {
 			keys = append(keys, strings.TrimPrefix(key, string(entries)))
-			return true
-		})
+		}
 	}
 	literal := dataset.LiteralPrefix(uri)
 	for i := strings.Index(literal, "://") + len("://"); i < min(len(literal), dataset.MaxURI); i++ {

@@ -7,7 +7,9 @@ import (
 	"unicode"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Limits on user-supplied metadata. maxLabels is a count; the others are in bytes.
@@ -60,7 +62,7 @@ func mergeText(text, before, after string) string {
 }
 
 func without(list, excluded []string) []string {
-	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(excluded, s) })
+	return slicesx.Without(list, func(s string) bool { return slices.Contains(excluded, s) })
 }
 
 // editSet applies removals and additions to set, and returns the result sorted and without duplicates.
@@ -75,10 +77,7 @@ func setColumn(a *plan.About, name string, m plan.Documentation) {
 		delete(a.Columns, name)
 		return
 	}
-	if a.Columns == nil {
-		a.Columns = map[string]plan.Documentation{}
-	}
-	a.Columns[name] = m
+	mapsx.Set(&a.Columns, name, m)
 }
 
 // checkMetadata rejects user-supplied metadata that the catalog could not display properly.
@@ -89,8 +88,8 @@ func checkMetadata(op string, a plan.About) error {
 	if err := checkText(op, "deprecated", a.Deprecated); err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(a.Columns)) {
-		if err := checkDocumentation(op, "columns."+name+".", a.Columns[name]); err != nil {
+	for name, column := range mapsx.Sorted(a.Columns) {
+		if err := checkDocumentation(op, "columns."+name+".", column); err != nil {
 			return err
 		}
 	}

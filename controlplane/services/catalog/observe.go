@@ -142,14 +142,13 @@ func RecordChecks(tx *barn.Tx, run *governance.JobRun, uri string, assertions []
 		return err
 	}
 	numKept, keptThisRun := 0, false
-	tx.Range(string(checks)+prefix, func(key string, _ barn.Value) bool {
+	for key := range barn.Scan(tx, string(checks)+prefix) {
 		sameRun := key[len(key)-len(suffix):] == suffix
 		if numKept == maxChecks || sameRun && keptThisRun {
 			tx.Delete(key)
 		} else {
 			numKept, keptThisRun = numKept+1, keptThisRun || sameRun
 		}
-		return true
-	})
+	}
 	return nil
 }

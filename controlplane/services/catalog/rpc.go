@@ -196,7 +196,7 @@ func reportOf(req *v1.ImportCatalogRequest) (r Report, err error) {
 	}
 	r.Contract = req.GetContract()
 	r.About = plan.About{
-		Owner: d.GetOwner(), Deprecated: d.GetDeprecated(), Documentation: plan.Documentation{Description: d.GetDescription(), Tags: d.GetTags(), Terms: d.GetTerms()},
+		Owner: d.GetOwner(), Deprecated: d.GetDeprecated(), Description: d.GetDescription(), Tags: d.GetTags(), Terms: d.GetTerms(),
 	}
 	var columnDocs map[string]plan.Documentation
 	r.Fields, columnDocs = dataset.Fields(d.GetColumns())

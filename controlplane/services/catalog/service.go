@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/retry"
 )
 
 const (
@@ -84,9 +85,7 @@ func runPeriodically(ctx context.Context, interval time.Duration, fn func() erro
 		if err := fn(); err != nil && ctx.Err() == nil {
 			return err
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, interval) != nil {
 			return nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // candidate is a member, and how long it has failed to keep up with the leader.
@@ -51,7 +52,7 @@ func (a *absences) of(id string) time.Duration {
 // nextChange returns the member that should lose or gain its vote next. A dead voter goes first, because until then
 // another voter would raise the quorum without tolerating more failures.
 func (q quorum) nextChange(all []candidate) (_ barn.Member, ok bool) {
-	followers := slices.DeleteFunc(slices.Clone(all), func(c candidate) bool { return !c.Voter || c.Leader })
+	followers := slicesx.Without(all, func(c candidate) bool { return !c.Voter || c.Leader })
 	voters := len(followers) + 1
 	spare := slices.IndexFunc(all, func(c candidate) bool { return !c.Voter && c.away == 0 })
 	if len(followers) > 0 {

@@ -72,10 +72,7 @@ func (s *server) Announce(ctx context.Context, req *v1.AnnounceRequest) (*v1.Ann
 // RemoveMember implements ClusterService. It only records the removal; the leader's membership loop then updates the
 // Raft group.
 func (s *server) RemoveMember(ctx context.Context, req *v1.RemoveMemberRequest) (*v1.RemoveMemberResponse, error) {
-	if err := s.h.Propose(ctx, identity.CmdMemberRemove, identity.NodeRemove{Name: req.GetNode()}, req.GetRequestId(), nil); err != nil {
-		return nil, err
-	}
-	return &v1.RemoveMemberResponse{}, nil
+	return &v1.RemoveMemberResponse{}, s.h.Propose(ctx, identity.CmdMemberRemove, identity.NodeRemove{Name: req.GetNode()}, req.GetRequestId(), nil)
 }
 
 func (s *server) raftIDOf(ctx context.Context, op, node string) (string, error) {
@@ -123,10 +120,7 @@ func (s *server) TransferLeadership(ctx context.Context, req *v1.TransferLeaders
 	if id == self || id == "" && original.From != self {
 		return &v1.TransferLeadershipResponse{}, nil
 	}
-	if err := h.Barn.TransferLeadership(ctx, id); err != nil {
-		return nil, err
-	}
-	return &v1.TransferLeadershipResponse{}, nil
+	return &v1.TransferLeadershipResponse{}, h.Barn.TransferLeadership(ctx, id)
 }
 
 // syncMembers keeps the Raft group in sync with the admitted control nodes. It reconciles whenever a control

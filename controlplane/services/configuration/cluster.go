@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/services/power"
 	"github.com/runink/runink/controlplane/services/traces"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // clusterSettings returns the settings of the sections outside the site, by name.
@@ -73,7 +74,7 @@ func putHerd(ctx context.Context, w *workspace, old, record proto.Message) error
 
 func deniedEgress(old, record proto.Message) []string {
 	before, _ := old.(*v1.Herd)
-	return slices.DeleteFunc(slices.Clone(before.GetEgress()), func(rule string) bool { return slices.Contains(record.(*v1.Herd).Egress, rule) })
+	return slicesx.Without(before.GetEgress(), func(rule string) bool { return slices.Contains(record.(*v1.Herd).Egress, rule) })
 }
 
 func accountSetting() setting {

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
 
@@ -69,12 +70,12 @@ func expandLabels(ctx context.Context, w *workspace, groups []entry) (nodes []en
 				labelsOf[name] = map[string]string{}
 				nodes = append(nodes, entry{&v1.NodeLabels{Nodes: name, Labels: labelsOf[name]}, e.path})
 			}
-			for _, key := range slices.Sorted(maps.Keys(group.Labels)) {
-				if other, ok := labelsOf[name][key]; ok && other != group.Labels[key] {
+			for key, value := range mapsx.Sorted(group.Labels) {
+				if other, ok := labelsOf[name][key]; ok && other != value {
 					return nil, errs.E(errs.Invalid, "", "an earlier entry gives node %s the label %s=%s", name, key, other).
 						WithField(e.path + ".labels").WithHint("remove the node from one of the entries")
 				}
-				labelsOf[name][key] = group.Labels[key]
+				labelsOf[name][key] = value
 			}
 		}
 	}

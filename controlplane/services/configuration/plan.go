@@ -234,12 +234,11 @@ func (s step) omittedMessages() (omitted []protoreflect.FieldDescriptor) {
 	if !s.section.inSite() || s.old == nil || s.record == nil {
 		return nil
 	}
-	s.old.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
+	for f := range s.old.ProtoReflect().Range {
 		if f.Message() != nil && f.Cardinality() != protoreflect.Repeated && !s.record.ProtoReflect().Has(f) {
 			omitted = append(omitted, f)
 		}
-		return true
-	})
+	}
 	return omitted
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"slices"
 	"strings"
 
@@ -16,6 +15,8 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // An apply may change a section only if its author knows the section's content. That holds if the file was exported
@@ -42,8 +43,8 @@ type applied struct {
 
 func recordApply(tx *barn.Tx, m barn.Meta, p applied) (any, error) {
 	tx.Audit(map[string]string{"source": p.Source})
-	for _, section := range slices.Sorted(maps.Keys(p.Revisions)) {
-		if err := lastApplies.Put(tx, section, lastApply{m.Principal, p.Source, p.Revisions[section]}); err != nil {
+	for section, revision := range mapsx.Sorted(p.Revisions) {
+		if err := lastApplies.Put(tx, section, lastApply{m.Principal, p.Source, revision}); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +103,7 @@ func (p *plan) response(ctx context.Context, req *v1.ApplyConfigurationRequest) 
 }
 
 func changesOf(before, after content) (changes []*v1.ConfigurationChange, err error) {
-	deleted := slices.DeleteFunc(slices.Clone(before.names), func(name string) bool { return after.records[name] != nil })
+	deleted := slicesx.Without(before.names, func(name string) bool { return after.records[name] != nil })
 	for _, name := range slices.Concat(after.names, deleted) {
 		if proto.Equal(before.records[name], after.records[name]) {
 			continue

@@ -57,10 +57,9 @@ func (s Section) replaceSecrets(record proto.Message, fn func(name, value string
 	case !m.Has(f):
 	case f.IsMap():
 		values := m.Mutable(f).Map()
-		values.Range(func(key protoreflect.MapKey, v protoreflect.Value) bool {
+		for key, v := range values.Range {
 			values.Set(key, protoreflect.ValueOfString(fn(name+"/"+key.String(), v.String())))
-			return true
-		})
+		}
 	default:
 		m.Set(f, protoreflect.ValueOfString(fn(name, m.Get(f).String())))
 	}

@@ -63,12 +63,11 @@ func readOne[R proto.Message](get func(context.Context, *workspace) (R, error)) 
 }
 
 func copySettings(to, from protoreflect.Message) proto.Message {
-	from.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+	for f, v := range from.Range {
 		if target := to.Descriptor().Fields().ByName(f.Name()); target != nil && IsSetting(target) {
 			to.Set(target, v)
 		}
-		return true
-	})
+	}
 	return to.Interface()
 }
 

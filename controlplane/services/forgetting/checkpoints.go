@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/data/rewrite"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 const rollbackSuffix = " (kept for --rollback)"
@@ -35,11 +35,11 @@ func (s *streamSweep) cleanCheckpoint(ctx context.Context, c *checkpoint.Stream,
 			steps[block] = steps[block].Plus(n)
 		}
 	}
-	for _, block := range slices.Sorted(maps.Keys(steps)) {
-		s.noteStep(block, suffix, steps[block])
+	for block, step := range mapsx.Sorted(steps) {
+		s.noteStep(block, suffix, step)
 	}
-	for _, block := range slices.Sorted(maps.Keys(c.Outputs)) {
-		dropped, err := s.cleanUnpublished(ctx, block, suffix, c.Outputs[block])
+	for block, output := range mapsx.Sorted(c.Outputs) {
+		dropped, err := s.cleanUnpublished(ctx, block, suffix, output)
 		changed = changed || dropped
 		if err != nil {
 			return nil, errs.Wrap("output "+block+suffix, err)

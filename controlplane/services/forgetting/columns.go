@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/services/annotations"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // checkColumns rejects a column name that does not exist anywhere in the herd. With a misspelt name, the person's
@@ -68,7 +69,7 @@ func (w *sweep) checkColumns(ctx context.Context) error {
 		return err
 	}
 	for _, column := range unknown {
-		keys := slices.DeleteFunc(slices.Clone(w.Keys), func(key string) bool { return !strings.HasPrefix(key, column+"=") })
+		keys := slicesx.Filter(w.Keys, func(key string) bool { return strings.HasPrefix(key, column+"=") })
 		if n, err := annotations.Forget(ctx, w.h, w.record.Herd, &annotations.Subject{Keys: keys}, true); err != nil {
 			return errs.Wrap(op, err)
 		} else if n == 0 {

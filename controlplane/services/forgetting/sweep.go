@@ -48,13 +48,7 @@ type tally struct {
 	byWords, mentioned int64
 }
 
-func runIDs(v barn.View) (ids []string) {
-	v.Range(model.SpecPrefix, func(key string, _ barn.Value) bool {
-		ids = append(ids, strings.TrimPrefix(key, model.SpecPrefix))
-		return true
-	})
-	return ids
-}
+func runIDs(v barn.View) []string { return slices.Collect(barn.Names(v, model.SpecPrefix)) }
 
 const repeatOrDeleteHint = "repeat the command, or delete the run"
 

@@ -162,8 +162,5 @@ func (s *server) Mask(ctx context.Context, req *v1.HerdMaskRequest) (*v1.Herd, e
 
 // Delete implements HerdService.
 func (s *server) Delete(ctx context.Context, req *v1.DeleteHerdRequest) (*v1.DeleteHerdResponse, error) {
-	if err := s.h.Propose(ctx, identity.CmdHerdDelete, identity.HerdDelete{Name: req.GetName(), Runs: req.GetRuns()}, req.GetRequestId(), nil); err != nil {
-		return nil, err
-	}
-	return &v1.DeleteHerdResponse{}, nil
+	return &v1.DeleteHerdResponse{}, s.h.Propose(ctx, identity.CmdHerdDelete, identity.HerdDelete{Name: req.GetName(), Runs: req.GetRuns()}, req.GetRequestId(), nil)
 }

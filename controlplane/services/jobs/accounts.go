@@ -11,11 +11,12 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // chooseHerd sets the default herd of a new job, and rejects a herd in which the user may not submit jobs.
 func chooseHerd(r barn.Reader, u *v1.User, spec *v1.JobSpec) error {
-	herds := slices.DeleteFunc(slices.Clone(u.Herds), func(herd string) bool { return slices.Contains(u.Directory.GetLapsed(), herd) })
+	herds := slicesx.Without(u.Herds, func(herd string) bool { return slices.Contains(u.Directory.GetLapsed(), herd) })
 	if len(herds) == 0 {
 		return errs.E(errs.Denied, invalidAccount, "user %s is no longer in a group that has an account", u.Name).WithHint("check your groups with `id %s`", u.Name)
 	}

@@ -35,14 +35,6 @@ func (r *record) shapeKey() (string, error) {
 
 func (r *record) backlogKey() string { return r.Shape + key(uint64(r.Eligible.UnixNano()), r.ID) }
 
-func countKeysUpTo(state barn.Reader, prefix string, limit int) (n int) {
-	state.Range(prefix, func(string, barn.Value) bool {
-		n++
-		return n < limit
-	})
-	return n
-}
-
 // joinShapeQueue adds an eligible job to the window of its shape, or to the backlog if the window is full or other
 // jobs are already in the backlog.
 func (r *record) joinShapeQueue(tx *barn.Tx, now time.Time) (err error) {
@@ -52,7 +44,7 @@ func (r *record) joinShapeQueue(tx *barn.Tx, now time.Time) (err error) {
 	if r.Eligible.IsZero() {
 		r.Eligible = now
 	}
-	r.InBacklog = countKeysUpTo(tx, string(backlogJobs)+r.Shape, 1) > 0 || countKeysUpTo(tx, string(windowJobs)+r.Shape, scheduler.Window) == scheduler.Window
+	r.InBacklog = barn.Any(tx, string(backlogJobs)+r.Shape) || barn.CountUpTo(tx, string(windowJobs)+r.Shape, scheduler.Window) == scheduler.Window
 	if r.InBacklog {
 		return backlogJobs.Put(tx, r.backlogKey(), r.ID)
 	}
@@ -100,11 +92,10 @@ func lastRunInWindow(state barn.Reader, shape string) (string, error) {
 // backlogFollowers returns each backlog, keyed by the run that it waits behind.
 func backlogFollowers(v barn.View) (map[string]scheduler.Followers, error) {
 	shapes := map[string]bool{}
-	v.Range(string(backlogJobs), func(k string, _ barn.Value) bool {
+	for k := range barn.Scan(v, string(backlogJobs)) {
 		shape, _, _ := strings.Cut(strings.TrimPrefix(k, string(backlogJobs)), "/")
 		shapes[shape] = true
-		return true
-	})
+	}
 	byRun := map[string]scheduler.Followers{}
 	for shape := range shapes {
 		last, lastErr := lastRunInWindow(v, shape+"/")

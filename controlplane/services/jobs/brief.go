@@ -119,11 +119,10 @@ func (w *briefWriter) addEnded(live sorted.Map[uint64, briefJob]) error {
 	if err != nil {
 		return err
 	}
-	w.l.v.Range(string(endedTasks), func(k string, _ barn.Value) bool {
+	for k := range barn.Scan(w.l.v, string(endedTasks)) {
 		id, _ := jobInKey(k, string(endedTasks))
 		ids = append(ids, id)
-		return true
-	})
+	}
 	live.Ascend(0, func(id uint64, j briefJob) bool {
 		if j.dropped {
 			ids = append(ids, id)

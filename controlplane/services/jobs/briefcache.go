@@ -97,11 +97,10 @@ func (c *briefCache) refresh(ctx context.Context, b *barn.Barn, ids []uint64, al
 }
 
 func liveIDs(v barn.View) (ids []uint64) {
-	v.Range(string(liveJobs), func(k string, _ barn.Value) bool {
+	for k := range barn.Scan(v, string(liveJobs)) {
 		id, _ := jobInKey(k, string(liveJobs))
 		ids = append(ids, id)
-		return true
-	})
+	}
 	return ids
 }
 

@@ -49,17 +49,9 @@ func (r *record) isOverdue(now time.Time) bool {
 	return r.LatestStart != 0 && r.LatestStart < now.Unix()
 }
 
-func (s *server) expireOverdue(ctx context.Context, v barn.View) (err error) {
-	var ids []uint64
-	eachErr := deadlineJobs.Each(v, "", func(id uint64) bool {
-		var r *record
-		if r, err = find(v, id); err != nil || !r.isOverdue(time.Now()) {
-			return false
-		}
-		ids = append(ids, id)
-		return len(ids) < maxWakesPerEntry
-	})
-	if err := cmp.Or(err, eachErr); err != nil || len(ids) == 0 {
+func (s *server) expireOverdue(ctx context.Context, v barn.View) error {
+	ids, err := leadingJobs(v, deadlineJobs, (*record).isOverdue, time.Now())
+	if err != nil || len(ids) == 0 {
 		return err
 	}
 	return s.h.ProposeAs(ctx, "system:jobs", cmdDeadline, ids, "", nil)

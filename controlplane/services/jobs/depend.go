@@ -247,10 +247,15 @@ func wake(tx *barn.Tx, now time.Time, ids []uint64) error {
 const maxWakesPerEntry = 1000
 
 // dueJobs returns up to maxWakesPerEntry jobs whose begin time has been reached.
-func dueJobs(state barn.Reader, now time.Time) (ids []uint64, err error) {
-	eachErr := timedJobs.Each(state, "", func(id uint64) bool {
+func dueJobs(state barn.Reader, now time.Time) ([]uint64, error) {
+	return leadingJobs(state, timedJobs, (*record).isDue, now)
+}
+
+// leadingJobs returns the first jobs of an index that is ordered by time, for as long as reached is true.
+func leadingJobs(state barn.Reader, index barn.Table[uint64], reached func(*record, time.Time) bool, now time.Time) (ids []uint64, err error) {
+	eachErr := index.Each(state, "", func(id uint64) bool {
 		var r *record
-		if r, err = find(state, id); err != nil || !r.isDue(now) {
+		if r, err = find(state, id); err != nil || !reached(r, now) {
 			return false
 		}
 		ids = append(ids, id)

@@ -59,10 +59,7 @@ func addInlineDetails(r barn.Reader, row *v1.Job) error {
 }
 
 func deleteDetails(tx *barn.Tx, row *v1.Job) {
-	tx.Range(detailPrefix+key(row.Id), func(k string, _ barn.Value) bool {
-		tx.Delete(k)
-		return true
-	})
+	tx.DeleteAll(detailPrefix + key(row.Id))
 	stepBytes.Delete(tx, key(row.Id))
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -43,10 +44,7 @@ func (z *sizer) selectGPUsByName(labels []string) []string {
 			delete(counts, resource)
 		}
 	}
-	if slices.Contains(labels, selector) {
-		return labels
-	}
-	return append(labels, selector)
+	return slicesx.AppendNew(labels, selector)
 }
 
 // gathering is like division, for a job whose --gpus cannot be divided along with its tasks. The scheduler may take the

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/services/jobs/ledger"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
@@ -117,7 +118,7 @@ type listing struct {
 }
 
 func newListing(v barn.View, who caller, req *v1.ListJobsRequest) *listing {
-	l := &listing{v: v, who: who, req: req, ids: slices.Compact(slices.Sorted(slices.Values(req.GetIds())))}
+	l := &listing{v: v, who: who, req: req, ids: slicesx.Distinct(req.GetIds())}
 	l.includeEnded = len(l.ids) > 0 || req.GetEndedSince() != nil
 	if len(l.ids) == 0 {
 		l.since = req.GetEndedSince().AsTime()

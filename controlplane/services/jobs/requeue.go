@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -86,10 +87,7 @@ func (r *record) putBack(t task) {
 	if r.FollowedArray != 0 {
 		r.Ready.Add(t.Index)
 	}
-	if r.ReturnedTasks == nil {
-		r.ReturnedTasks = map[int]task{}
-	}
-	r.ReturnedTasks[t.Index] = task{ID: t.ID, Index: t.Index, Run: t.Run, State: job.Pending, Restarts: t.Restarts, Limit: t.Limit}
+	mapsx.Set(&r.ReturnedTasks, t.Index, task{ID: t.ID, Index: t.Index, Run: t.Run, State: job.Pending, Restarts: t.Restarts, Limit: t.Limit})
 }
 
 // withdraw deletes the run of a pending task. The caller must return the task to the remaining indexes.

@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -43,8 +43,8 @@ func (r *record) remainingRows() (rows []*v1.Job) {
 	remaining := r.Remaining
 	if r.isArray() && len(r.ReturnedTasks) > 0 {
 		remaining = slices.Clone(remaining)
-		for _, index := range slices.Sorted(maps.Keys(r.ReturnedTasks)) {
-			add(r.taskRow(r.ReturnedTasks[index]), index)
+		for index, returnedTask := range mapsx.Sorted(r.ReturnedTasks) {
+			add(r.taskRow(returnedTask), index)
 			remaining.Remove(index)
 		}
 	}

@@ -84,7 +84,7 @@ func Service() service.Definition {
 		Recovering:     skipIDs,
 		// Keep the ID counter across a restore: a job with a reused ID would overwrite the output file of the
 		// earlier job.
-		Restoring: func(backup *barn.Tx, current barn.View) { service.PreservePrefix(backup, current, string(lastID)) },
+		Restoring: func(backup *barn.Tx, current barn.View) { backup.ReplaceAll(current, string(lastID)) },
 	}
 }
 

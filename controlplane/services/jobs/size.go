@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -17,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
@@ -47,7 +46,7 @@ type sizer struct {
 	milliPerCPU int64       // millicores per CPU
 }
 
-var resourceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.@/+-]{0,99}$`) })
+var resourceName = lazyregexp.New(`^[a-zA-Z0-9][a-zA-Z0-9_.@/+-]{0,99}$`)
 
 func checkResourceNames(spec *v1.JobSpec) error {
 	for i, counts := range []map[string]int64{spec.PerJob, spec.PerNode, spec.PerTask} {

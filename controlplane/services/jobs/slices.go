@@ -83,10 +83,7 @@ func packSlices(tx *barn.Tx, _ barn.Meta, p packRequest) (any, error) {
 }
 
 // hasSlices reports whether the accounting contains any slice rows.
-func hasSlices(r barn.Reader) (found bool) {
-	r.Range(string(endedSlices), func(string, barn.Value) bool { found = true; return false })
-	return found || ledger.HasSlices(r)
-}
+func hasSlices(r barn.Reader) bool { return barn.Any(r, string(endedSlices)) || ledger.HasSlices(r) }
 
 // addSlices adds the rows of slices that are not in the ledger.
 func (l *listing) addSlices() (err error) {

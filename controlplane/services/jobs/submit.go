@@ -176,7 +176,7 @@ func checkSubmitLimit(tx *barn.Tx, uid uint32) error {
 		return nil
 	}
 	u, err := site.User(tx, uid)
-	if limit := int(u.GetLimits().GetSubmitted()); limit > 0 && countKeysUpTo(tx, string(jobsByName)+key(uint64(uid)), limit) == limit {
+	if limit := int(u.GetLimits().GetSubmitted()); limit > 0 && barn.CountUpTo(tx, string(jobsByName)+key(uint64(uid)), limit) == limit {
 		return errs.E(errs.Exhausted, overLimit, "AssocMaxSubmitJobLimit: user %s may have at most %d jobs in the queue", u.Name, limit).
 			WithHint("wait until a job has ended, or submit the jobs as an array")
 	}

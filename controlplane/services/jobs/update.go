@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
@@ -346,6 +347,6 @@ func (r *record) replaceConditions(tx *barn.Tx, m barn.Meta, control lifecycle.C
 	if err := r.startWaiting(tx, m.Time); err != nil {
 		return err
 	}
-	different := slices.DeleteFunc(slices.Clone(r.Variants), func(x variant) bool { return proto.Equal(conditionsOf(x.Sized.Spec), conditionsOf(r.Spec)) })
+	different := slicesx.Without(r.Variants, func(x variant) bool { return proto.Equal(conditionsOf(x.Sized.Spec), conditionsOf(r.Spec)) })
 	return r.gateElements(tx, m, control, different, nil)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs/usagehistory"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -41,10 +42,7 @@ func (s *server) ReportUsage(ctx context.Context, req *v1.ReportUsageRequest) (*
 	s.usage.history.Record(service.CallerOf(ctx).Node(), time.Now(), req.GetJobs())
 	s.usage.mu.Lock()
 	defer s.usage.mu.Unlock()
-	if s.usage.byNode == nil {
-		s.usage.byNode = map[string]nodeReport{}
-	}
-	s.usage.byNode[service.CallerOf(ctx).Node()] = nodeReport{all, req.GetLoad(), time.Now()}
+	mapsx.Set(&s.usage.byNode, service.CallerOf(ctx).Node(), nodeReport{all, req.GetLoad(), time.Now()})
 	return &v1.ReportUsageResponse{}, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/services/openlineage"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Record builds the lineage record of a run that is about to be committed. Sources and sinks become dataset nodes,
@@ -92,7 +93,7 @@ func systemOf(o runs.Outcome, b *plan.Block) string {
 //   - Any other edge gets its producer's output count, which is an upper bound. The edge is omitted if that count is
 //     0.
 func lineageEdges(edges []plan.Edge, counts map[string]model.Count, nodeIndex map[string]int) []governance.Edge {
-	edges = slices.DeleteFunc(slices.Clone(edges), func(e plan.Edge) bool { return e.IsExtraCopy() }) // the counts already cover all parallel copies
+	edges = slicesx.Without(edges, func(e plan.Edge) bool { return e.IsExtraCopy() }) // the counts already cover all parallel copies
 	inputCount := map[string]int{}
 	for _, e := range edges {
 		if !e.CarriesDeadLetters() {

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/llmhost"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Admit rejects a run in these cases:
@@ -65,7 +66,7 @@ func admitPrograms(r barn.Reader, s *model.Spec) error {
 		regionProviders[sl.Region] = slices.AppendSeq(regionProviders[sl.Region], maps.Values(sl.Providers))
 	}
 	for region, n := range needs {
-		for _, provider := range slices.Compact(slices.Sorted(slices.Values(regionProviders[region]))) {
+		for _, provider := range slicesx.Distinct(regionProviders[region]) {
 			h, _, err := hostings.Get(r, s.Herd+"/"+provider)
 			if err != nil {
 				return err

@@ -130,10 +130,7 @@ func dropAnswers(tx *barn.Tx, _ barn.Meta, p dropPayload) (any, error) {
 }
 
 func dropCache(backup *barn.Tx) error {
-	backup.Range(cachePrefix, func(key string, _ barn.Value) bool {
-		backup.Delete(key)
-		return true
-	})
+	backup.DeleteAll(cachePrefix)
 	return nil
 }
 

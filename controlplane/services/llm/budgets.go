@@ -66,16 +66,18 @@ func holdAllowance(tx *barn.Tx, m barn.Meta, p allowPayload) (llmhost.Grant, err
 }
 
 // expiredAllowances returns the keys of the allowances whose period has ended.
-func expiredAllowances(r barn.Reader, now time.Time) (keys []string, err error) {
-	r.Range(string(allowances), func(key string, _ barn.Value) bool {
-		var a llmhost.Allowance
-		key = strings.TrimPrefix(key, string(allowances))
-		if a, _, err = allowances.Get(r, key); err == nil && a.PeriodEnd.Before(now) {
+func expiredAllowances(r barn.Reader, now time.Time) ([]string, error) {
+	var keys []string
+	for key := range barn.Names(r, string(allowances)) {
+		a, _, err := allowances.Get(r, key)
+		if err != nil {
+			return keys, err
+		}
+		if a.PeriodEnd.Before(now) {
 			keys = append(keys, key)
 		}
-		return err == nil
-	})
-	return keys, err
+	}
+	return keys, nil
 }
 
 func closeAllowances(tx *barn.Tx, m barn.Meta, _ struct{}) (any, error) {
@@ -92,14 +94,12 @@ func (s *server) sweepLedgers(ctx context.Context) error {
 		return err
 	}
 	var finished []string
-	v.Range(string(ledgers), func(key string, _ barn.Value) bool {
-		key = strings.TrimPrefix(key, string(ledgers))
+	for key := range barn.Names(v, string(ledgers)) {
 		run, _, _ := strings.Cut(key, "/")
 		if _, live := v.Get(model.LivePrefix + run); !live {
 			finished = append(finished, key)
 		}
-		return true
-	})
+	}
 	for chunk := range slices.Chunk(finished, keysPerEntry) {
 		if err := s.h.ProposeAs(ctx, principal, cmdCloseLedgers, chunk, "", nil); err != nil {
 			return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -93,12 +92,7 @@ func (s *server) expire(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	var herds []string
-	v.Range(string(cacheSizes), func(key string, _ barn.Value) bool {
-		herds = append(herds, strings.TrimPrefix(key, string(cacheSizes)))
-		return true
-	})
-	for _, herd := range herds {
+	for _, herd := range slices.Collect(barn.Names(v, string(cacheSizes))) {
 		_, exists, err := identity.ReadHerd(v, herd)
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // hostings holds the state of each provider's program, keyed by HERD/NAME.
@@ -100,9 +101,7 @@ type askPayload struct {
 
 func recordConnectAttempt(tx *barn.Tx, m barn.Meta, p askPayload) (any, error) {
 	return nil, updateHosting(tx, p.Key, func(h *hosting) (err error) {
-		if h.Runs == nil {
-			h.Runs = map[string]runUsage{}
-		}
+		mapsx.Init(&h.Runs)
 		u := h.Runs[p.Run]
 		if p.Connected {
 			u.WaitingSince, err = time.Time{}, lifecycle.SetWait(tx, p.Run, h.waitName(), "")

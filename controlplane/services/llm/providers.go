@@ -177,9 +177,8 @@ func (c commands) deleteProvider(tx *barn.Tx, m barn.Meta, p provider) (any, err
 }
 
 func herdInUse(tx *barn.Tx, herd string) (reasons []string) {
-	tx.Range(string(providers)+herd+"/", func(string, barn.Value) bool {
+	if barn.Any(tx, string(providers)+herd+"/") {
 		reasons = []string{"it has language model providers"}
-		return false
-	})
+	}
 	return reasons
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/internal/retry"
 )
 
 const (
@@ -113,9 +114,7 @@ func (s *server) sweep(ctx context.Context) error {
 		if err := s.sweepLedgers(ctx); err != nil {
 			return err
 		}
-		select {
-		case <-time.After(time.Hour):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, time.Hour) != nil {
 			return nil
 		}
 	}

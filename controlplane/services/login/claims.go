@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -116,10 +117,7 @@ func (s Settings) hasAllClaims(userClaims claims) bool {
 }
 
 func (s Settings) groupsClaim() string {
-	if s.GroupsClaim != "" {
-		return s.GroupsClaim
-	}
-	return "groups"
+	return cmp.Or(s.GroupsClaim, "groups")
 }
 
 // name returns the user's name, or "" if no claim provides one.

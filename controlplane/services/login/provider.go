@@ -8,7 +8,6 @@ package login
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -131,7 +130,7 @@ func (p *Provider) configure(discovered *oidc.Provider) (*configuration, error) 
 
 // invalidateOn drops the cached configuration if a stale configuration could have caused err. It returns err.
 func (p *Provider) invalidateOn(err error) error {
-	if errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Invalid) {
+	if errs.IsAny(err, errs.Unavailable, errs.Invalid) {
 		p.mu.Lock()
 		p.cached = nil
 		p.mu.Unlock()

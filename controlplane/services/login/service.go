@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/trust/seal"
 )
 
@@ -242,9 +243,7 @@ func (l *server) lookupRenewal(id, renewalToken string) *v1.LoginSession {
 func (l *server) cacheRenewal(id, renewalToken string, session *v1.LoginSession) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.renewals == nil {
-		l.renewals = map[string]cachedRenewal{}
-	}
+	mapsx.Init(&l.renewals)
 	for cachedID, r := range l.renewals {
 		if time.Since(r.cachedAt) > renewalCacheTTL {
 			delete(l.renewals, cachedID)

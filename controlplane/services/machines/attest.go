@@ -49,7 +49,7 @@ type attestResult struct {
 }
 
 func (o attestResult) describe(m *v1.Machine, alive bool) {
-	m.LastSeen, m.Mac = timestampOrNil(o.attestedAt), o.mac
+	m.LastSeen, m.Mac = apiclient.Timestamp(o.attestedAt), o.mac
 	switch {
 	case alive: // the problem has been resolved
 	case o.locked != "" && time.Since(o.attestedAt) > lockedReportTTL: // the machine was unlocked or powered off

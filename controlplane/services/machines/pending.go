@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // pendingMachines tracks the machines that have requested a boot but are not admitted. Any host on a boot network
@@ -52,13 +53,10 @@ func (p *pendingMachines) record(m identity.Machine, sourceAddr string, now time
 			return errs.E(errs.Exhausted, "record pending machine", "too many pending machines (%d) from %s", fromSameAddr, sourceAddr).
 				WithHint("admit the machine directly with `runink node admit MAC --node NAME`; it does not have to be pending")
 		}
-		old = pendingMachine{Machine: identity.Machine{FirstSeen: now}, sourceAddr: sourceAddr}
+		old = pendingMachine{FirstSeen: now, sourceAddr: sourceAddr}
 	}
 	m.FirstSeen, m.LastSeen = old.FirstSeen, now
-	if p.byID == nil {
-		p.byID = map[string]pendingMachine{}
-	}
-	p.byID[m.ID] = pendingMachine{Machine: m, sourceAddr: old.sourceAddr}
+	mapsx.Set(&p.byID, m.ID, pendingMachine{Machine: m, sourceAddr: old.sourceAddr})
 	return nil
 }
 

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
@@ -19,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/nodes"
 	"github.com/runink/runink/internal/accept"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
@@ -48,8 +47,8 @@ func Service() service.Definition {
 		},
 		Commands: registerPrograms,
 		Restoring: func(backup *barn.Tx, current barn.View) {
-			service.PreservePrefix(backup, current, string(programs))
-			service.PreservePrefix(backup, current, string(revoked))
+			backup.ReplaceAll(current, string(programs))
+			backup.ReplaceAll(current, string(revoked))
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
 			m := &server{h: h, runs: r, tokenRates: bounded.NewRates(0.1, 6), attestAttempts: bounded.NewRates(2, 40)}
@@ -129,19 +128,12 @@ func (m *server) List(ctx context.Context, _ *v1.ListMachinesRequest) (*v1.ListM
 func machineMessage(rec identity.Machine) *v1.Machine {
 	out := &v1.Machine{
 		Id: rec.ID, State: "pending", Node: rec.Node, Role: rec.Role, Mac: rec.MAC, Uuid: rec.UUID, Firmware: rec.Firmware,
-		FirstSeen: timestampOrNil(rec.FirstSeen), LastSeen: timestampOrNil(rec.LastSeen), Admitted: timestampOrNil(rec.Admitted), Install: rec.Install, Wipe: rec.Wipe, Disks: rec.Disks,
+		FirstSeen: apiclient.Timestamp(rec.FirstSeen), LastSeen: apiclient.Timestamp(rec.LastSeen), Admitted: apiclient.Timestamp(rec.Admitted), Install: rec.Install, Wipe: rec.Wipe, Disks: rec.Disks,
 	}
 	if rec.Node != "" {
 		out.State = "admitted"
 	}
 	return out
-}
-
-func timestampOrNil(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
 }
 
 // Admit implements MachineService.

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // maxCacheEntries is large enough for every machine in a cluster to have an entry at the same time.
@@ -25,9 +27,7 @@ type cacheEntry[T any] struct {
 func (r *ttlCache[T]) put(key string, value T, now time.Time, ttl time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.entries == nil {
-		r.entries = map[string]cacheEntry[T]{}
-	}
+	mapsx.Init(&r.entries)
 	if now.Sub(r.lastSweep) > time.Second {
 		r.lastSweep = now
 		maps.DeleteFunc(r.entries, func(_ string, e cacheEntry[T]) bool { return now.After(e.expires) })

@@ -93,10 +93,7 @@ func (s *server) Upgrade(ctx context.Context, req *v1.UpgradeNodeRequest) (*v1.U
 	if err := s.checkSafeToRestart(ctx, req.GetName()); err != nil {
 		return nil, err
 	}
-	if err := s.runs.Upgrade(ctx, service.CallerOf(ctx).String(), req); err != nil {
-		return nil, err
-	}
-	return &v1.UpgradeNodeResponse{}, nil
+	return &v1.UpgradeNodeResponse{}, s.runs.Upgrade(ctx, service.CallerOf(ctx).String(), req)
 }
 
 // Label implements NodeService.

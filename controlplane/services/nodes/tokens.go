@@ -165,8 +165,5 @@ func (s *server) ListTokens(ctx context.Context, _ *v1.ListTokensRequest) (*v1.L
 
 // RevokeToken implements NodeService.
 func (s *server) RevokeToken(ctx context.Context, req *v1.RevokeTokenRequest) (*v1.RevokeTokenResponse, error) {
-	if err := s.h.Propose(ctx, identity.CmdTokenRevoke, identity.TokenRevoke{ID: req.GetId()}, req.GetRequestId(), nil); err != nil {
-		return nil, err
-	}
-	return &v1.RevokeTokenResponse{}, nil
+	return &v1.RevokeTokenResponse{}, s.h.Propose(ctx, identity.CmdTokenRevoke, identity.TokenRevoke{ID: req.GetId()}, req.GetRequestId(), nil)
 }

@@ -81,13 +81,8 @@ func (h Hooks) put(tx *barn.Tx, s Settings) error {
 		return errs.E(errs.Denied, op, "herd %s may not connect to %s", s.Herd, address).WithField("webhook").
 			WithHint("%s", egress.AllowHint(s.Herd, address))
 	}
-	if s.Secret != "" {
-		if ok, err := h.HasSecret(tx, s.Herd, s.Secret); err != nil {
-			return err
-		} else if !ok {
-			return errs.E(errs.NotFound, op, "herd %s has no secret %q", s.Herd, s.Secret).WithField("secret").
-				WithHint("runink secret put --herd %s %s", s.Herd, s.Secret)
-		}
+	if err := h.requireSecret(tx, op, s.Herd, s.Secret); err != nil {
+		return err
 	}
 	return barn.Put(tx, herdPrefix+s.Herd, s)
 }
@@ -116,10 +111,7 @@ func remove(tx *barn.Tx, c change) error {
 	}
 	tx.Delete(herdPrefix + c.Herd)
 	tx.Delete(reportedPrefix + c.Herd)
-	tx.Range(queuePrefix+c.Herd+"/", func(key string, _ barn.Value) bool {
-		tx.Delete(key)
-		return true
-	})
+	tx.DeleteAll(queuePrefix + c.Herd + "/")
 	return nil
 }
 
@@ -166,4 +158,15 @@ func dropNotification(tx *barn.Tx, c change) error {
 func (s Settings) recordLost(tx *barn.Tx, reason string) error {
 	s.DroppedCount, s.DropReason = s.DroppedCount+1, reason
 	return barn.Put(tx, herdPrefix+s.Herd, s)
+}
+
+// requireSecret returns errs.NotFound unless path is empty or the herd has that secret.
+func (h Hooks) requireSecret(tx *barn.Tx, op, herd, path string) error {
+	if path == "" {
+		return nil
+	}
+	if ok, err := h.HasSecret(tx, herd, path); err != nil || ok {
+		return err
+	}
+	return errs.E(errs.NotFound, op, "herd %s has no secret %q", herd, path).WithField("secret").WithHint("runink secret put --herd %s %s", herd, path)
 }

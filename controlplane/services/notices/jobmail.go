@@ -60,12 +60,8 @@ func JobAddresses(r barn.Reader, names []string) (addresses []string, rejectReas
 // EnqueueEmail queues an email for the leader to send. It drops the email if the first recipient already has maxQueued
 // emails waiting.
 func EnqueueEmail(tx *barn.Tx, email Email) error {
-	waiting, recipientPrefix := 0, emailPrefix+email.To[0]+"/"
-	tx.Range(recipientPrefix, func(string, barn.Value) bool {
-		waiting++
-		return waiting < maxQueued
-	})
-	if waiting == maxQueued {
+	recipientPrefix := emailPrefix + email.To[0] + "/"
+	if barn.CountUpTo(tx, recipientPrefix, maxQueued) == maxQueued {
 		return nil
 	}
 	return barn.Put(tx, recipientPrefix+email.ID, email)

@@ -66,13 +66,8 @@ func (h Hooks) putMail(tx *barn.Tx, s MailServer) error {
 	if (s.User == "") != (s.Secret == "") {
 		return errs.E(errs.Invalid, op, "the user and the password secret must be set together").WithField("secret").WithHint("specify both or neither")
 	}
-	if s.Secret != "" {
-		if ok, err := h.HasSecret(tx, s.Herd, s.Secret); err != nil {
-			return err
-		} else if !ok {
-			return errs.E(errs.NotFound, op, "herd %s has no secret %q", s.Herd, s.Secret).WithField("secret").
-				WithHint("runink secret put --herd %s %s", s.Herd, s.Secret)
-		}
+	if err := h.requireSecret(tx, op, s.Herd, s.Secret); err != nil {
+		return err
 	}
 	return barn.Put(tx, mailKey, s)
 }

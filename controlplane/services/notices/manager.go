@@ -3,7 +3,6 @@ package notices
 import (
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"sync"
@@ -12,7 +11,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/egress"
-	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 // Clock is the time source for retries and expiry. Tests inject a fake one.
@@ -119,7 +118,7 @@ func (m *Manager) syncSenders(settings []Settings, start func(*sender)) {
 		}
 		delete(old, set.Herd)
 		m.senders[set.Herd] = s
-		signal(s.changed)
+		wake.Up(s.changed)
 	}
 	for _, s := range old {
 		s.stop()
@@ -131,7 +130,7 @@ func (m *Manager) retry(herd string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if s := m.senders[herd]; s != nil {
-		signal(s.retryNow)
+		wake.Up(s.retryNow)
 	}
 }
 
@@ -145,21 +144,9 @@ func (m *Manager) lastError(herd string) string {
 	return ""
 }
 
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // a wake-up is already pending
-	}
-}
-
 func (m *Manager) propose(ctx context.Context, principal, kind, requestID string, payload any) error {
-	data, err := json.Marshal(payload)
-	if err != nil {
-		return errs.E(errs.Internal, "encode "+kind, "%w", err)
-	}
-	_, err = m.cfg.Barn.Propose(ctx, barn.Command{
-		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: m.cfg.Clock.Now(),
+	return m.cfg.Barn.ProposeJSON(ctx, barn.Command{
+		Kind: kind, Version: 1, Principal: principal, RequestID: requestID, Time: m.cfg.Clock.Now(),
 		Essential: principal == Principal, // A full disk must not suppress the notification about it.
-	})
-	return err
+	}, payload, nil)
 }

@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/health"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // maxListedProblems limits the size of a notification when a whole rack fails.
@@ -43,7 +44,7 @@ func (w *problemWatch) observe(problems []*v1.HealthProblem) {
 // update adds one notification for all new problems to u. A problem begins and ends only when two consecutive checks
 // agree, so that restarts and elections cause no notifications.
 func (w *problemWatch) update(u *conditionsUpdate, reported []string, now time.Time) {
-	keys := slices.DeleteFunc(slices.Clone(reported), func(key string) bool { return w.previous != nil && !w.previous[key] })
+	keys := slicesx.Without(reported, func(key string) bool { return w.previous != nil && !w.previous[key] })
 	var fresh []*v1.HealthProblem
 	for _, p := range w.current {
 		key := problemKey(p)

@@ -87,7 +87,7 @@ func List(r barn.Reader, herd string) (out []Settings, err error) {
 func nextQueued(r barn.Reader, herd, last string) (next Notice, total int, err error) {
 	var firstKey, nextKey string
 	herdQueue := queuePrefix + herd + "/"
-	r.Range(herdQueue, func(key string, _ barn.Value) bool {
+	for key := range barn.Scan(r, herdQueue) {
 		total++
 		if firstKey == "" {
 			firstKey = key
@@ -95,8 +95,7 @@ func nextQueued(r barn.Reader, herd, last string) (next Notice, total int, err e
 		if nextKey == "" && strings.TrimPrefix(key, herdQueue) > last {
 			nextKey = key
 		}
-		return true
-	})
+	}
 	if total > 0 {
 		next, _, err = barn.Get[Notice](r, cmp.Or(nextKey, firstKey))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -229,10 +230,7 @@ func (p *postPayload) report(d *eventDataset, reporter string, eventTime time.Ti
 		case isColumn && strings.EqualFold(t.Key, "pii") && t.Value != "false":
 			r.Fields[i].PII = cmp.Or(strings.TrimPrefix(tag[len(t.Key):], "="), "personal")
 		default:
-			if r.About.Columns == nil {
-				r.About.Columns = map[string]plan.Documentation{}
-			}
-			r.About.Columns[t.Field] = plan.Documentation{Tags: append(r.About.Columns[t.Field].Tags, tag)}
+			mapsx.Set(&r.About.Columns, t.Field, plan.Documentation{Tags: append(r.About.Columns[t.Field].Tags, tag)})
 		}
 	}
 	p.addReportSize(&r)

@@ -72,8 +72,8 @@ type server struct {
 
 // SetEndpoint implements OpenLineageService.
 func (s *server) SetEndpoint(ctx context.Context, req *v1.SetLineageEndpointRequest) (*v1.LineageEndpoint, error) {
-	c := setPayload{endpoint: endpoint{Herd: req.GetHerd(), URL: req.GetUrl(), Secret: req.GetSecret(), CA: req.GetCa()}, History: req.GetHistory()}
-	if c != (setPayload{endpoint: endpoint{Herd: c.Herd}}) {
+	c := setPayload{Herd: req.GetHerd(), URL: req.GetUrl(), Secret: req.GetSecret(), CA: req.GetCa(), History: req.GetHistory()}
+	if c != (setPayload{Herd: c.Herd}) {
 		if err := c.normalize(); err != nil {
 			return nil, err
 		}

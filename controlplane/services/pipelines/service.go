@@ -80,11 +80,8 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitRunRequest) (*v1.Run,
 }
 
 func (s *server) Get(ctx context.Context, req *v1.GetRunRequest) (*v1.Run, error) {
-	v, err := s.h.View(ctx, req.Consistency)
+	v, err := s.authorizedView(ctx, req.Consistency, req.Id)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.authorizeRun(ctx, v, req.Id); err != nil {
 		return nil, err
 	}
 	return s.runs.Show(ctx, v, req.Id)
@@ -116,22 +113,15 @@ func (s *server) List(ctx context.Context, req *v1.ListRunsRequest) (*v1.ListRun
 }
 
 func (s *server) Watch(req *v1.WatchRunRequest, stream grpc.ServerStreamingServer[v1.Run]) error {
-	v, err := s.h.View(stream.Context(), v1.Consistency_CONSISTENCY_LINEARIZABLE)
-	if err != nil {
-		return err
-	}
-	if err := s.authorizeRun(stream.Context(), v, req.Id); err != nil {
+	if _, err := s.authorizedView(stream.Context(), v1.Consistency_CONSISTENCY_LINEARIZABLE, req.Id); err != nil {
 		return err
 	}
 	return s.runs.Watch(stream.Context(), req.Id, stream.Send)
 }
 
 func (s *server) Cancel(ctx context.Context, req *v1.CancelRunRequest) (*v1.Run, error) {
-	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	v, err := s.authorizedView(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE, req.Id)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.authorizeRun(ctx, v, req.Id); err != nil {
 		return nil, err
 	}
 	run, err := s.runs.Get(v, req.Id)
@@ -161,23 +151,25 @@ func (s *server) Delete(ctx context.Context, req *v1.DeleteRunRequest) (*v1.Dele
 }
 
 func (s *server) Explain(ctx context.Context, req *v1.ExplainRunRequest) (*v1.ExplainRunResponse, error) {
-	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	v, err := s.authorizedView(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE, req.Id)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.authorizeRun(ctx, v, req.Id); err != nil {
 		return nil, err
 	}
 	return s.runs.Explain(v, req.Id)
 }
 
 func (s *server) Logs(req *v1.RunLogsRequest, stream grpc.ServerStreamingServer[v1.RunLogChunk]) error {
-	v, err := s.h.View(stream.Context(), v1.Consistency_CONSISTENCY_LINEARIZABLE)
-	if err != nil {
-		return err
-	}
-	if err := s.authorizeRun(stream.Context(), v, req.Id); err != nil {
+	if _, err := s.authorizedView(stream.Context(), v1.Consistency_CONSISTENCY_LINEARIZABLE, req.Id); err != nil {
 		return err
 	}
 	return s.runs.Logs(stream.Context(), req, stream.Send)
+}
+
+// authorizedView returns a view in which the caller may see the run.
+func (s *server) authorizedView(ctx context.Context, c v1.Consistency, id string) (barn.View, error) {
+	v, err := s.h.View(ctx, c)
+	if err != nil {
+		return v, err
+	}
+	return v, s.authorizeRun(ctx, v, id)
 }

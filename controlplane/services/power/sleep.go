@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 const (
@@ -148,7 +149,7 @@ func (z *sleepController) loadMachines(v barn.View) (all []*machine, spare map[s
 	err = barn.Each(v, model.NodePrefix, func(key string, ns model.NodeState) error {
 		name := key[len(model.NodePrefix):]
 		labels := ns.AllLabels(name)
-		nodePartitions := slices.DeleteFunc(slices.Clone(partitions), func(p *v1.Partition) bool { return !site.InPartition(p, labels) })
+		nodePartitions := slicesx.Filter(partitions, func(p *v1.Partition) bool { return site.InPartition(p, labels) })
 		if ns.ExclusionReason() == "" || ns.Sleep.Phase == model.NodeWaking {
 			adjustSpare(spare, nodePartitions, 1)
 		}

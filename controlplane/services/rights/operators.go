@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // ListOperators implements IdentityService.
@@ -21,11 +22,7 @@ func (i *server) ListOperators(ctx context.Context, _ *v1.ListOperatorsRequest) 
 	if err != nil {
 		return nil, err
 	}
-	out := &v1.ListOperatorsResponse{}
-	for _, o := range all {
-		out.Operators = append(out.Operators, operatorMessage(o))
-	}
-	return out, nil
+	return &v1.ListOperatorsResponse{Operators: slicesx.Map(all, operatorMessage)}, nil
 }
 
 // PutOperator implements IdentityService.

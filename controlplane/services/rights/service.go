@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -168,11 +169,7 @@ func (i *server) ListKeys(ctx context.Context, req *v1.ListKeysRequest) (*v1.Lis
 		}
 		all = append(all, keys...)
 	}
-	out := &v1.ListKeysResponse{}
-	for _, k := range all {
-		out.Keys = append(out.Keys, keyMessage(k))
-	}
-	return out, nil
+	return &v1.ListKeysResponse{Keys: slicesx.Map(all, keyMessage)}, nil
 }
 
 // RevokeKey implements IdentityService.
@@ -189,8 +186,5 @@ func (i *server) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) (*v1.R
 			p.Herd = k.Herd
 		}
 	}
-	if err := i.h.Propose(ctx, identity.CmdKeyRevoke, p, req.GetRequestId(), nil); err != nil {
-		return nil, err
-	}
-	return &v1.RevokeKeyResponse{}, nil
+	return &v1.RevokeKeyResponse{}, i.h.Propose(ctx, identity.CmdKeyRevoke, p, req.GetRequestId(), nil)
 }

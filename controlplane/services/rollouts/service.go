@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/wake"
 )
 
 // Service defines RolloutService.
@@ -59,10 +60,7 @@ func (s *server) propose(ctx context.Context, kind string, payload any, requestI
 	if err := s.h.Propose(ctx, kind, payload, requestID, &id); err != nil {
 		return nil, err
 	}
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	wake.Up(s.changed)
 	return s.Get(ctx, &v1.GetRolloutRequest{Id: id})
 }
 

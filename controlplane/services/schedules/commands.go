@@ -1,7 +1,6 @@
 package schedules
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/runink/runink/controlplane/artifacts"
@@ -172,11 +171,4 @@ func deleteSchedule(tx *barn.Tx, herd, name string) (Schedule, error) {
 	return s, s.deletePartitions(tx, func(string) bool { return true })
 }
 
-func store(tx *barn.Tx, s *Schedule) error {
-	data, err := json.Marshal(s)
-	if err != nil {
-		return errs.E(errs.Internal, "store schedule", "%w", err)
-	}
-	tx.Put(key(s.Herd, s.Name), data)
-	return nil
-}
+func store(tx *barn.Tx, s *Schedule) error { return barn.Put(tx, key(s.Herd, s.Name), s) }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/iolock"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/wake"
 )
 
 // Runs is the part of the run manager that a Manager needs.
@@ -76,10 +78,7 @@ func New(cfg Config) *Manager {
 }
 
 func (m *Manager) wakeLead() {
-	select {
-	case m.wake <- struct{}{}:
-	default: // a wake-up is already pending
-	}
+	wake.Up(m.wake)
 }
 
 // maxSleep is the longest time that Lead sleeps. It ensures that Lead notices when the clock is set or a backup is
@@ -316,7 +315,7 @@ func cause(err error) string {
 
 // isAuthError reports whether an error from Config.Authorize is a denial, as opposed to a failure of the check itself.
 func isAuthError(err error) bool {
-	return errors.Is(err, errs.Denied) || errors.Is(err, errs.Unauthenticated)
+	return errs.IsAny(err, errs.Denied, errs.Unauthenticated)
 }
 
 // isRunActive reports whether a run exists and has not finished.
@@ -398,9 +397,7 @@ func (m *Manager) submitOrAdopt(ctx context.Context, v barn.View, s *Schedule, r
 // request returns the submission request for a due time, without a request ID.
 func (d *Definition) request(due time.Time) *apiv1.SubmitRunRequest {
 	req := &apiv1.SubmitRunRequest{Herd: d.Herd, BundleDigest: d.Bundle, Params: map[string]string{}, Terms: d.Terms}
-	for k, v := range d.Params {
-		req.Params[k] = v
-	}
+	maps.Copy(req.Params, d.Params)
 	if d.HasScheduledParam {
 		req.Params[plan.Scheduled] = due.UTC().Format(time.RFC3339)
 	}
@@ -411,15 +408,5 @@ func (d *Definition) request(due time.Time) *apiv1.SubmitRunRequest {
 }
 
 func (m *Manager) propose(ctx context.Context, principal, kind, requestID string, payload, result any) error {
-	data, err := json.Marshal(payload)
-	if err != nil {
-		return errs.E(errs.Internal, "encode "+kind, "%w", err)
-	}
-	res, err := m.cfg.Barn.Propose(ctx, barn.Command{
-		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: m.cfg.Clock.Now(),
-	})
-	if err != nil {
-		return err
-	}
-	return errs.Wrap("decode result of "+kind, json.Unmarshal(res.Data, result))
+	return m.cfg.Barn.ProposeJSON(ctx, barn.Command{Kind: kind, Version: 1, Principal: principal, RequestID: requestID, Time: m.cfg.Clock.Now()}, payload, result)
 }

@@ -131,11 +131,8 @@ func summarizePartitions(r barn.Reader, s *Schedule) (summary, latestStale strin
 
 // countSucceeded reads only the keys of the records, of which there may be 100,000.
 func countSucceeded(r barn.Reader, s *Schedule) (count int32, latest string) {
-	prefix := string(finishedPartitions) + s.partitionKey("")
-	r.Range(prefix, func(key string, _ barn.Value) bool {
-		count++
-		latest = key[len(prefix):]
-		return true
-	})
+	for name := range barn.Names(r, string(finishedPartitions)+s.partitionKey("")) {
+		count, latest = count+1, name
+	}
 	return count, latest
 }

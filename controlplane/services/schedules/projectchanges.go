@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -266,13 +267,13 @@ func addMarkChanges(change *apiv1.ProjectChange, t *apiv1.ProjectTable, before m
 
 func (c *comparison) addColumnChanges(change *apiv1.ProjectChange, t *apiv1.ProjectTable, before map[string]string) {
 	var lost []string
-	for _, name := range slices.Sorted(maps.Keys(before)) {
+	for name, old := range mapsx.Sorted(before) {
 		if now, exists := t.Columns[name]; !exists {
 			lost = append(lost, name)
 			change.Details = append(change.Details, fmt.Sprintf("removes column %s.%s", t.Name, name))
-		} else if now != before[name] {
+		} else if now != old {
 			lost = append(lost, name)
-			change.Details = append(change.Details, fmt.Sprintf("changes column %s.%s from %s to %s", t.Name, name, before[name], now))
+			change.Details = append(change.Details, fmt.Sprintf("changes column %s.%s from %s to %s", t.Name, name, old, now))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.Columns)) {

@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // GetProject describes the last apply of a project.
@@ -223,7 +224,7 @@ func (m *Manager) checkOneApplied(ctx context.Context, c *comparison, o Owner, d
 		return nil, err
 	}
 	outside := &Schedule{Definition: *d}
-	outside.On = slices.DeleteFunc(slices.Clone(d.On), func(table string) bool { return c.isWritten[table] })
+	outside.On = slicesx.Without(d.On, func(table string) bool { return c.isWritten[table] })
 	missing, missingErr := warnOfMissingTable(c.r, outside)
 	outdated, err := m.warnOfOldColumns(ctx, c, d)
 	return slices.Concat(trial.GetWarnings(), missing, outdated), cmp.Or(missingErr, err)

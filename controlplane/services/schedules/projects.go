@@ -7,6 +7,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/metastore"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -35,7 +36,7 @@ func readProject(r barn.Reader, herd, name string) (projectRecord, error) {
 }
 
 func (p *projectRecord) message() *apiv1.Project {
-	return &apiv1.Project{Herd: p.Herd, Name: p.Name, Revision: p.Revision, Commit: p.Commit, AppliedBy: p.By, Applied: timestampOrNil(p.Applied)}
+	return &apiv1.Project{Herd: p.Herd, Name: p.Name, Revision: p.Revision, Commit: p.Commit, AppliedBy: p.By, Applied: apiclient.Timestamp(p.Applied)}
 }
 
 const opApply = "apply project"

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -274,7 +274,7 @@ func (m *Manager) messageIn(v barn.View, s *Schedule, triggers *triggerGraph) (*
 		Herd: s.Herd, Name: s.Name, Owner: s.Owner.Principal, State: s.state(), Reason: s.SkipReason,
 		Times: s.Times, Zone: s.Zone, Missed: s.Missed, Overlap: s.Overlap,
 		BundleDigest: s.Bundle, Params: s.Params, Inputs: s.request(time.Time{}).Inputs,
-		Added: timestampOrNil(s.Added), Waiting: timestampOrNil(s.Deferred), Last: timestampOrNil(s.RunTime), LastRun: s.Run, Terms: s.Terms, On: s.On,
+		Added: apiclient.Timestamp(s.Added), Waiting: apiclient.Timestamp(s.Deferred), Last: apiclient.Timestamp(s.RunTime), LastRun: s.Run, Terms: s.Terms, On: s.On,
 		Project: s.Project,
 	}
 	if s.Stopped != "" {
@@ -284,7 +284,7 @@ func (m *Manager) messageIn(v barn.View, s *Schedule, triggers *triggerGraph) (*
 	if err != nil {
 		return nil, err
 	}
-	out.Next = timestampOrNil(next)
+	out.Next = apiclient.Timestamp(next)
 	if s.Partitioned != nil {
 		summary, latestStale, err := summarizePartitions(v, s)
 		if err != nil {
@@ -312,11 +312,4 @@ func (m *Manager) messageIn(v barn.View, s *Schedule, triggers *triggerGraph) (*
 		out.LastState = r.GetState()
 	}
 	return out, nil
-}
-
-func timestampOrNil(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
 }

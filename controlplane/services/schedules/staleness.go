@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/calendar"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -68,8 +68,8 @@ func (m *Manager) recordPartitions(ctx context.Context, v barn.View, g *triggerG
 		return false, nil
 	}
 	u := partitionUpdate{Herd: s.Herd, Name: s.Name, Stale: map[string]uint64{}}
-	for _, name := range slices.Sorted(maps.Keys(x.stale)) {
-		if u.Stale[name] = x.stale[name]; len(u.Stale) < maxStalePerCommand {
+	for name, stale := range mapsx.Sorted(x.stale) {
+		if u.Stale[name] = stale; len(u.Stale) < maxStalePerCommand {
 			continue
 		}
 		if err := m.propose(ctx, Principal, CmdUpdatePartitions, "", u, new(int)); err != nil {

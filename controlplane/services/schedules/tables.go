@@ -146,9 +146,8 @@ func List(r barn.Reader, herd string) ([]Schedule, error) {
 
 // HerdInUse returns the reasons why a herd cannot be deleted. It is a hook for package identity.
 func HerdInUse(tx *barn.Tx, herd string) (reasons []string) {
-	tx.Range(key(herd, ""), func(k string, _ barn.Value) bool {
-		reasons = append(reasons, "it has the schedule "+k[len(key(herd, "")):])
-		return true
-	})
+	for name := range barn.Names(tx, key(herd, "")) {
+		reasons = append(reasons, "it has the schedule "+name)
+	}
 	return reasons
 }

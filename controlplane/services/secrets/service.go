@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Service defines SecretService.
@@ -66,17 +67,10 @@ func (s *server) List(ctx context.Context, req *v1.ListSecretsRequest) (*v1.List
 	if err != nil {
 		return nil, err
 	}
-	out := &v1.ListSecretsResponse{}
-	for _, x := range all {
-		out.Secrets = append(out.Secrets, secretMessage(x))
-	}
-	return out, nil
+	return &v1.ListSecretsResponse{Secrets: slicesx.Map(all, secretMessage)}, nil
 }
 
 // Delete implements SecretService.
 func (s *server) Delete(ctx context.Context, req *v1.DeleteSecretRequest) (*v1.DeleteSecretResponse, error) {
-	if err := s.h.Secrets.Delete(ctx, service.CallerOf(ctx).String(), req.GetRequestId(), req.GetHerd(), req.GetPath()); err != nil {
-		return nil, err
-	}
-	return &v1.DeleteSecretResponse{}, nil
+	return &v1.DeleteSecretResponse{}, s.h.Secrets.Delete(ctx, service.CallerOf(ctx).String(), req.GetRequestId(), req.GetHerd(), req.GetPath())
 }

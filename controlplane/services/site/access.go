@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // completePartitionRules validates the rules of a partition, or fills them in if the request omits them.
@@ -46,7 +47,7 @@ func qosReferences(s *v1.Site) iter.Seq2[string, []string] {
 	return func(yield func(string, []string) bool) {
 		for _, p := range s.Partitions {
 			// A misspelt name among the denied ones would open the partition. Every job without a QOS has "normal".
-			names := slices.DeleteFunc(slices.Clone(p.Rules.GetDenyQos()), func(name string) bool { return name == "normal" })
+			names := slicesx.Without(p.Rules.GetDenyQos(), func(name string) bool { return name == "normal" })
 			if name := p.Rules.GetQos(); name != "" {
 				names = append(names, name)
 			}
@@ -125,7 +126,7 @@ func completeUserAccess(tx *barn.Tx, u *v1.User) error {
 	if err := keepIfOmitted(tx, users, u.Name, &u.Access, (*v1.User).GetAccess); err != nil || u.Access == nil {
 		return err
 	}
-	u.Access = &v1.UserAccess{Associations: slices.DeleteFunc(slices.Clone(u.Access.Associations), isInOtherHerd)}
+	u.Access = &v1.UserAccess{Associations: slicesx.Without(u.Access.Associations, isInOtherHerd)}
 	if len(u.Access.Associations) == 0 {
 		u.Access = nil
 		return nil

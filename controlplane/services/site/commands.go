@@ -247,12 +247,10 @@ func herdInUse(tx *barn.Tx, herd string) (reasons []string) {
 	if slices.ContainsFunc(s.Accounts, func(a *v1.JobAccount) bool { return a.Name == herd }) {
 		reasons = append(reasons, "account "+herd+" has rules for its jobs")
 	}
-	tx.Range(string(budgets), func(key string, _ barn.Value) bool {
-		name := strings.TrimPrefix(key, string(budgets))
+	for name := range barn.Names(tx, string(budgets)) {
 		if owner, _, _ := job.BudgetScope(name); owner == herd {
 			reasons = append(reasons, "budget "+name+" applies to it")
 		}
-		return true
-	})
+	}
 	return reasons
 }

@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -116,7 +117,7 @@ func followGroups(u *v1.User, admitting []string) {
 		}
 	}
 	d.Herds = slices.DeleteFunc(d.Herds, func(herd string) bool { return !slices.Contains(u.Herds, herd) })
-	d.Lapsed = slices.DeleteFunc(slices.Clone(d.Herds), func(herd string) bool { return slices.Contains(admitting, herd) })
+	d.Lapsed = slicesx.Without(d.Herds, func(herd string) bool { return slices.Contains(admitting, herd) })
 }
 
 func (e *Enrolment) setGroups(r barn.Reader, u *v1.User, req *v1.EnrolRequest) error {
@@ -132,7 +133,7 @@ func (e *Enrolment) setGroups(r barn.Reader, u *v1.User, req *v1.EnrolRequest) e
 		return errs.E(errs.Denied, "", "the primary group of user %s is the system group %d", req.Name, req.Gid).WithHint("ask an operator to set the group with `runink user put` or `runink user set`")
 	}
 	u.Gid, u.Groups = req.Gid, nil
-	for _, gid := range slices.Compact(slices.Sorted(slices.Values(req.Gids))) {
+	for _, gid := range slicesx.Distinct(req.Gids) {
 		if !mayHave(gid) {
 			e.Withheld = append(e.Withheld, gid)
 		} else if gid != u.Gid {
@@ -145,7 +146,7 @@ func (e *Enrolment) setGroups(r barn.Reader, u *v1.User, req *v1.EnrolRequest) e
 // newGroups returns the reported groups whose gids and names are both unregistered. Partitions admit groups by name, so
 // a report must neither rename a group nor give its name to another gid.
 func newGroups(r barn.Reader, reported []*v1.Group) (added []*v1.Group, err error) {
-	unregistered := slices.DeleteFunc(slices.Clone(reported), func(g *v1.Group) bool {
+	unregistered := slicesx.Without(reported, func(g *v1.Group) bool {
 		_, isRegistered := r.Get(string(groups) + uidKey(g.Gid))
 		return isRegistered || !job.IsRegularID(g.Gid) && g.Gid != job.UsersGID
 	})

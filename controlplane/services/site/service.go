@@ -35,8 +35,8 @@ func Service() service.Definition {
 		HerdInUse: herdInUse,
 		// A restore must not bring back a user or a mount that was removed after the backup.
 		Restoring: func(backup *barn.Tx, current barn.View) {
-			service.PreservePrefix(backup, current, Prefix)
-			service.PreservePrefix(backup, current, string(model.Meters))
+			backup.ReplaceAll(current, Prefix)
+			backup.ReplaceAll(current, string(model.Meters))
 		},
 		FromBackup: RestartMeters,
 	}

@@ -66,11 +66,9 @@ func (s *server) Issue(ctx context.Context, req *v1.IssueSliceTokenRequest) (*v1
 	}
 	now := time.Now()
 	c := claims{
-		Claims: jwt.Claims{
-			Issuer: issuer, Audience: jwt.Audience{req.GetAudience()}, ID: rand.Text(),
-			Subject:  subject,
-			IssuedAt: jwt.NewNumericDate(now), NotBefore: jwt.NewNumericDate(now.Add(-clockSkew)), Expiry: jwt.NewNumericDate(now.Add(tokenLifetime)),
-		},
+		Issuer: issuer, Audience: jwt.Audience{req.GetAudience()}, ID: rand.Text(),
+		Subject:  subject,
+		IssuedAt: jwt.NewNumericDate(now), NotBefore: jwt.NewNumericDate(now.Add(-clockSkew)), Expiry: jwt.NewNumericDate(now.Add(tokenLifetime)),
 		Herd: run.Herd, Pipeline: run.Name, Step: step, Run: run.ID, Bundle: run.BundleDigest, SubmittedBy: run.Owner,
 	}
 	record := map[string]string{"herd": c.Herd, "run": c.Run, "subject": c.Subject, "audience": req.GetAudience(), "jti": c.ID}

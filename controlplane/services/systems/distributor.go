@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 const (
@@ -76,7 +78,7 @@ func (s *distributor) report(report *nodeReport, now time.Time) (source string, 
 func (s *distributor) chooseSource(report *nodeReport, now time.Time) (source string, granted bool) {
 	s.sweep(now)
 	holders := s.holders[report.WantedDigest]
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(report.FailedSources))) {
+	for _, name := range slicesx.Distinct(report.FailedSources) {
 		if slices.Contains(s.nodes[name].offered(), report.WantedDigest) {
 			holders--
 		}
@@ -104,7 +106,7 @@ func (r *nodeReport) offered() []string {
 	if r == nil || !r.CanServePeers {
 		return nil
 	}
-	return slices.Compact(slices.Sorted(slices.Values(r.HeldDigests)))
+	return slicesx.Distinct(r.HeldDigests)
 }
 
 // sweep removes expired reports, at most once a second.

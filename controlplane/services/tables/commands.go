@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/retry"
 )
 
 const (
@@ -72,9 +73,7 @@ func (s *server) Lead(ctx context.Context) error {
 				s.h.Log.Warn("cannot remove old versions of tables", "err", err)
 			}
 		}
-		select {
-		case <-time.After(expireInterval):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, expireInterval) != nil {
 			return nil
 		}
 	}

@@ -46,10 +46,9 @@ func (c *compactor) watch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	v.Range(metastore.Prefix, func(key string, _ barn.Value) bool {
+	for key := range barn.Scan(v, metastore.Prefix) {
 		c.noteChange(key)
-		return true
-	})
+	}
 	w, err := c.h.Barn.Watch(ctx, metastore.Prefix, v.Cursor())
 	for err == nil {
 		c.compactDue(ctx)

@@ -52,7 +52,7 @@ func register(reg *barn.Registry) {
 func setTracing(tx *barn.Tx, s setPayload) error {
 	tx.Audit(map[string]string{"receiver": s.URL})
 	if s.URL == "" {
-		tx.Range(queuePrefix, func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+		tx.DeleteAll(queuePrefix)
 		tx.Delete(totalsKey)
 	}
 	if err := model.SetTracing(tx, model.Tracing{On: s.URL != "", Link: s.Link}); err != nil {

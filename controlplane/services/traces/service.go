@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 )
 
 const opSet = "set the trace receiver"
@@ -47,8 +48,7 @@ func Service() service.Definition {
 // former receiver.
 func keepCurrentReceiver(backup *barn.Tx, current barn.View) {
 	for _, p := range []string{prefix, model.TracingKey, secrets.ClusterSecretKey(receiverPath)} {
-		backup.Range(p, func(key string, _ barn.Value) bool { backup.Delete(key); return true })
-		current.Range(p, func(key string, v barn.Value) bool { backup.Put(key, v.Data); return true })
+		backup.ReplaceAll(current, p)
 	}
 }
 
@@ -116,10 +116,7 @@ func (s *server) SetReceiver(ctx context.Context, req *v1.SetTraceReceiverReques
 
 func (s *server) restartDelivery() {
 	s.deliveryErr.Store(nil)
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	wake.Up(s.changed)
 }
 
 // checkReceiver validates the receiver in a request and sends it a test span. It returns the receiver if the span is

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
@@ -15,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // Paths of the spans that are parents of attempt spans. A span ID is a hash of the run ID and the span's path. An
@@ -92,8 +92,7 @@ func (b *builder) attempt(a *lifecycle.MeasuredAttempt) {
 		span{name: "first row", start: a.Started, end: a.FirstRow},
 		span{name: "store outputs", start: a.Exited, end: a.Stored},
 	)
-	for _, name := range slices.Sorted(maps.Keys(a.Blocks)) {
-		t := a.Blocks[name]
+	for name, t := range mapsx.Sorted(a.Blocks) {
 		b.children(path, span{"step " + name, t.Began, t.Ended, name == a.FailedBlock, attributes{
 			intAttr("runink.rows.in", t.In), intAttr("runink.rows.out", t.Out), intAttr("runink.rows.rejected", t.Rejected),
 		}})

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -81,7 +82,7 @@ func available(state, drainReason string) bool { return state == model.NodeReady
 
 // partitionTotal counts CPUs as jobs and sinfo do, instead of in host CPUs.
 func partitionTotal(p *v1.Partition, nodes []*v1.Node) *v1.Utilization {
-	u := total(slices.DeleteFunc(slices.Clone(nodes), func(n *v1.Node) bool { return !site.InPartition(p, n.Labels) }))
+	u := total(slicesx.Filter(nodes, func(n *v1.Node) bool { return site.InPartition(p, n.Labels) }))
 	u.Cpus, u.AllocatedCpus, u.UnavailableCpus = 0, 0, 0
 	for _, n := range jobs.PartitionNodes(p, nodes) {
 		u.Cpus += float64(n.Cpus)

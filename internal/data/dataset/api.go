@@ -3,11 +3,11 @@ package dataset
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Columns converts fields to their API form. A description in docs overrides the field's own description.
@@ -89,7 +89,7 @@ func CheckRequest(herd string, p *plan.Plan, params map[string]string) *v1.Check
 		if port.Query() != "" || port.Block.TableVersion != 0 { // Its columns are not the current ones of any dataset.
 			continue
 		}
-		stored := slices.DeleteFunc(slices.Clone(port.Schema.Fields), port.describesChange)
+		stored := slicesx.Without(port.Schema.Fields, port.describesChange)
 		req.Ports = append(req.Ports, &v1.CatalogPort{
 			Block: port.Block.Name, Uri: port.URI, Template: port.Block.URI, Written: port.Written, Columns: Columns(stored, nil),
 		})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -35,10 +36,7 @@ func TraceOrigins(relations []connector.Relation) (origins []connector.Origin) {
 		seen := map[relationColumn]bool{}
 		for queue := []relationColumn{{source.Name, plan.FoldName(output)}}; len(queue) > 0; queue = queue[1:] {
 			if c := queue[0]; !seen[c] {
-				if derived[c.relation] == nil {
-					derived[c.relation] = map[string][]string{}
-				}
-				derived[c.relation][c.column] = append(derived[c.relation][c.column], output)
+				mapsx.Inner(derived, c.relation)[c.column] = append(derived[c.relation][c.column], output)
 				seen[c], queue = true, append(queue, inputs[c]...)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Port is a source or sink of a pipeline.
@@ -65,7 +66,7 @@ func (p Port) StoredFields() []plan.Field {
 	if !p.Written || p.Block.Connector == nil || p.Block.Connector.Options["operation"] == "" {
 		return p.Schema.Fields
 	}
-	return slices.DeleteFunc(slices.Clone(p.Schema.Fields), func(f plan.Field) bool { return f.Name == p.Block.Connector.Options["operation"] })
+	return slicesx.Without(p.Schema.Fields, func(f plan.Field) bool { return f.Name == p.Block.Connector.Options["operation"] })
 }
 
 // Published returns the URIs of the datasets that a batch plan writes to other systems.

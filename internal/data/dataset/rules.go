@@ -1,12 +1,11 @@
 package dataset
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 )
@@ -105,9 +104,7 @@ func metricArgs(p *plan.Plan, q *plan.Quality, params map[string]string) []plan.
 
 // quotedOrParam matches quoted strings and names, and the parameters outside of them. It is compiled on first use to
 // keep command startup fast.
-var quotedOrParam = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|` + "`[^`]*`" + `|\$\w+`)
-})
+var quotedOrParam = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|` + "`[^`]*`" + `|\$\w+`)
 
 // substituteParams replaces the parameters in a condition with their values.
 func substituteParams(condition string, p *plan.Plan, params map[string]string) string {

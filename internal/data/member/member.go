@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"math"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk"
 )
 
@@ -70,10 +70,7 @@ func (s *Spec) countParts() int {
 
 // Member returns the member with the given name, or nil.
 func (s *Spec) Member(name string) *Spec {
-	if i := slices.IndexFunc(s.Members, func(m *Spec) bool { return m.Name == name }); i >= 0 {
-		return s.Members[i]
-	}
-	return nil
+	return slicesx.First(s.Members, func(m *Spec) bool { return m.Name == name })
 }
 
 // Rules returns the limits and the pattern of s as the rules of a column.

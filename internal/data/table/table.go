@@ -9,7 +9,9 @@ import (
 
 	"github.com/runink/runink/internal/data/logicaltype"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Schema describes the Parquet files of a version.
@@ -38,7 +40,7 @@ func SchemaOf(p *plan.Plan, sink *plan.Block, masked []string) Schema {
 
 // Sink returns a block that writes files with this schema.
 func (s Schema) Sink(table string) plan.Block {
-	options := &plan.ReadOptions{TableOptions: plan.TableOptions{Types: s.Types, LogicalTypes: true}}
+	options := &plan.ReadOptions{Types: s.Types, LogicalTypes: true}
 	return plan.Block{Name: table, Kind: plan.KindSink, URI: plan.TableScheme + table, Format: "parquet", ReadOptions: options}
 }
 
@@ -80,7 +82,7 @@ func (s Schema) CheckReader(table string, compiled []plan.TableColumn) error {
 
 // Marks returns the PII columns.
 func (s Schema) Marks() []plan.Field {
-	return slices.DeleteFunc(slices.Clone(s.Fields), func(f plan.Field) bool { return f.PII == "" })
+	return slicesx.Without(s.Fields, func(f plan.Field) bool { return f.PII == "" })
 }
 
 // WithMarks returns a copy in which the columns that are named in marks are PII too. Names match as they do when a source reads a file.
@@ -118,10 +120,7 @@ func (s Schema) Overwrite(table string, added Schema) (Schema, error) {
 		f.Optional = true
 		wider.Fields = append(wider.Fields, f)
 		if shape, ok := added.Types[f.Name]; ok {
-			if wider.Types == nil {
-				wider.Types = map[string]string{}
-			}
-			wider.Types[f.Name] = shape
+			mapsx.Set(&wider.Types, f.Name, shape)
 		}
 	}
 	return wider.extend(op, added, "; to remove a column or change its type, write another table and backfill it")

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/crash"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
@@ -50,8 +49,8 @@ func supportArchive(machine fs.FS, sources map[string]source) (*v1.SupportArchiv
 	var out bytes.Buffer
 	packed := gzip.NewWriter(&out)
 	archive := tar.NewWriter(packed)
-	for _, name := range slices.Sorted(maps.Keys(sources)) {
-		text, err := sources[name]()
+	for name, source := range mapsx.Sorted(sources) {
+		text, err := source()
 		if err != nil {
 			text += fmt.Sprintln("runink: not read:", err)
 		}

@@ -86,7 +86,7 @@ func hold(file string) (release func() error, err error) {
 	// Use an open file description lock (fcntl(2), "Open file description locks"). Unlike a flock(2) lock, it can be
 	// tested without acquiring it, so a process that checks is never mistaken for a watchdog.
 	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
-	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
+	if errs.IsAny(err, unix.EAGAIN, unix.EACCES) {
 		err = errs.E(errs.Conflict, op, "another process holds %s", file).WithHint("only one watchdog can run; check `systemctl status runink-watchdog`")
 	}
 	if err != nil {

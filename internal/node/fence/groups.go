@@ -126,7 +126,7 @@ func trigger(dir, file string) error {
 }
 
 func ignoreRemoved(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
+	if errs.IsAny(err, fs.ErrNotExist, unix.ENODEV) {
 		return nil
 	}
 	return err

@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // clientCounter counts the connections or transfers that each client has open, so that one client cannot use up the
@@ -19,9 +21,7 @@ func (t *clientCounter) add(client net.Addr, n int) int {
 	addr := addrPort.Addr().Unmap()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.counts == nil {
-		t.counts = map[netip.Addr]int{}
-	}
+	mapsx.Init(&t.counts)
 	t.counts[addr] += n
 	count := t.counts[addr]
 	if count == 0 {

@@ -138,7 +138,7 @@ func (i *imageCache) reload() error {
 	if err != nil {
 		return err
 	}
-	entry := &cachedImage{Image: Image{Kernel: i.dedupe(img.Kernel), Initramfs: i.dedupe(img.Initramfs)}, lastUsed: i.now()}
+	entry := &cachedImage{Kernel: i.dedupe(img.Kernel), Initramfs: i.dedupe(img.Initramfs), lastUsed: i.now()}
 	if isMedium && state.archive == (fileState{}) {
 		entry.installFiles, entry.installErr = readInstallFiles(root)
 	} else if entry.Install, entry.installErr = i.loadInstallBlob(entry.Image, filepath.Join(i.dir, ArchiveFile)); entry.installErr == nil {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // waitTracker remembers why each machine is waiting, so that a reason is logged only when it changes, and not on
@@ -34,9 +36,7 @@ func (n *waitTracker) update(mac, reason string) bool {
 		delete(n.byMAC, mac)
 		return true
 	}
-	if n.byMAC == nil {
-		n.byMAC = map[string]waitReason{}
-	}
+	mapsx.Init(&n.byMAC)
 	if !ok && len(n.byMAC) >= maxTrackedMachines {
 		oldestMAC, oldestSeen := "", time.Now()
 		for mac, h := range n.byMAC {

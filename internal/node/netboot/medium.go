@@ -13,6 +13,7 @@ import (
 	"github.com/u-root/mkuimage/cpio"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/node/nodedisk"
 )
@@ -81,8 +82,8 @@ func (k *cachedImage) buildArchive() ([]byte, error) {
 	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
 		records = append(records, cpio.Directory(dir, 0o755)) // sorting puts parents before their children
 	}
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		records = append(records, cpio.StaticRecord(files[name], cpio.Info{Name: name, Mode: cpio.S_IFREG | 0o444}))
+	for name, content := range mapsx.Sorted(files) {
+		records = append(records, cpio.StaticRecord(content, cpio.Info{Name: name, Mode: cpio.S_IFREG | 0o444}))
 	}
 	for _, r := range append(records, cpio.TrailerRecord) {
 		r.NLink = 1

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
@@ -105,9 +106,7 @@ type recentBoots struct {
 func (c *bootCounter) add(mac string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.byMAC == nil {
-		c.byMAC = map[string]recentBoots{}
-	}
+	mapsx.Init(&c.byMAC)
 	now := time.Now()
 	maps.DeleteFunc(c.byMAC, func(_ string, b recentBoots) bool { return now.Sub(b.last) > repeatWindow })
 	earlier := c.byMAC[mac].count

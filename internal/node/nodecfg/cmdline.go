@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -215,25 +216,11 @@ func (c Config) checkNames() error {
 		if n.v == "" {
 			return invalid(n.field, "a value is required").WithHint("add runink.%s=NAME to the kernel command line", n.field)
 		}
-		if !isLabel(n.v) {
+		if !plan.IsDNSLabel(n.v) {
 			return invalid(n.field, "%q is not a DNS label", n.v).WithHint("use 1 to 63 characters from a-z, 0-9 and -, starting and ending with a letter or digit")
 		}
 	}
 	return nil
-}
-
-// isLabel reports whether s is an RFC 1123 label. Only lower case is allowed, so that a node name has exactly one
-// spelling.
-func isLabel(s string) bool {
-	if s == "" || len(s) > 63 || s[0] == '-' || s[len(s)-1] == '-' {
-		return false
-	}
-	for i := range len(s) {
-		if b := s[i]; (b < 'a' || b > 'z') && (b < '0' || b > '9') && b != '-' {
-			return false
-		}
-	}
-	return true
 }
 
 func (c Config) checkRole() error {

@@ -8,7 +8,9 @@
 package nodecfg
 
 import (
+	"net"
 	"net/netip"
+	"strconv"
 
 	"github.com/runink/runink/internal/retry"
 )
@@ -121,4 +123,17 @@ type NetAddress struct {
 	Interface string       `json:"interface"`
 	Address   netip.Prefix `json:"address"`
 	Source    string       `json:"source"` // dhcp4, slaac or static
+}
+
+// PortOf returns the port of a HOST:PORT address, or 0 if it has none.
+func PortOf(addr string) uint16 {
+	_, p, err := net.SplitHostPort(addr)
+	if err != nil {
+		return 0
+	}
+	n, err := strconv.ParseUint(p, 10, 16)
+	if err != nil {
+		return 0
+	}
+	return uint16(n)
 }

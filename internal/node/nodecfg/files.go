@@ -17,7 +17,7 @@ import (
 // Load reads and validates a Config that Save wrote. It returns NotFound if the file does not exist.
 func Load(path string) (Config, error) {
 	var c Config
-	if err := readJSON("read node configuration", path, &c); err != nil {
+	if err := ReadJSON("read node configuration", path, &c); err != nil {
 		return Config{}, err
 	}
 	if err := c.Validate(); err != nil {
@@ -35,7 +35,7 @@ func Save(path string, c Config) error {
 // LoadNet reads a file in the format of NetFile. It returns NotFound until netd has written the file.
 func LoadNet(path string) (NetState, error) {
 	var s NetState
-	err := readJSON("read network state", path, &s)
+	err := ReadJSON("read network state", path, &s)
 	return s, err
 }
 
@@ -78,13 +78,23 @@ func LoadImage(path string) (ImageInfo, error) {
 	return info, nil
 }
 
-func readJSON(op, path string, v any) error {
+// ReadJSON decodes the file at path into v.
+//
+// Errors: NotFound; Corrupt; Internal if the file cannot be read.
+func ReadJSON(op, path string, v any) error { return decodeFile(errs.Internal, op, path, v) }
+
+// ReadUpgradeRecord is like ReadJSON, but returns Unavailable if the file cannot be read.
+func ReadUpgradeRecord(path string, v any) error {
+	return decodeFile(errs.Unavailable, "read the upgrade record", path, v)
+}
+
+func decodeFile(unreadable errs.Kind, op, path string, v any) error {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errs.E(errs.NotFound, op, "%w", err)
 	}
 	if err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
+		return errs.E(unreadable, op, "%w", err)
 	}
 	if err := json.Unmarshal(data, v); err != nil {
 		return errs.E(errs.Corrupt, op, "%s: %w", path, err)

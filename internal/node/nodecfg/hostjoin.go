@@ -12,7 +12,7 @@ type HostJoin struct {
 // LoadHostJoin reads a file in the format of HostJoinFile. It returns NotFound if the file does not exist.
 func LoadHostJoin(path string) (HostJoin, error) {
 	var j HostJoin
-	err := readJSON("read the saved join options", path, &j)
+	err := ReadJSON("read the saved join options", path, &j)
 	return j, err
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/retry"
 )
 
 // Status is what a node component (netd, keeper, join, server, agent) reports to the operator on the console. Each
@@ -56,7 +58,7 @@ func StatusFile(dir, component string) string {
 
 // WriteStatus atomically replaces a component's status file in dir (StatusDir on a node).
 func WriteStatus(dir, component string, s Status) error {
-	if !isLabel(component) {
+	if !plan.IsDNSLabel(component) {
 		return errs.E(errs.Invalid, "write status", "component %q is not a DNS label", component)
 	}
 	return writeJSON("write status", StatusFile(dir, component), s, 0o644)
@@ -65,7 +67,7 @@ func WriteStatus(dir, component string, s Status) error {
 // ReadStatus reads a component's status. It returns NotFound if the component has not written one.
 func ReadStatus(dir, component string) (Status, error) {
 	var s Status
-	err := readJSON("read status", StatusFile(dir, component), &s)
+	err := ReadJSON("read status", StatusFile(dir, component), &s)
 	return s, err
 }
 
@@ -96,13 +98,16 @@ func AwaitReady(ctx context.Context, dir, component string, timeout, stableFor t
 		if readySince.IsZero() && time.Now().After(deadline) {
 			return fmt.Sprintf("the node was not ready within %s: %s", timeout, lastStatus), nil
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return "", ctx.Err()
+		if err := retry.Sleep(ctx, 200*time.Millisecond); err != nil {
+			return "", err
 		}
 	}
 }
 
 // ClusterDamaged is the DetailCluster of a control node that waits for a copy of the state.
 const ClusterDamaged = "damaged"
+
+// Failed returns the status of a component that has failed with err.
+func Failed(err error) Status {
+	return Status{State: StateFailed, Message: err.Error(), Hint: errs.HintOf(err)}
+}

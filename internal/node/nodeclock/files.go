@@ -111,10 +111,7 @@ func (f Files) Save(t time.Time) error {
 
 // Replace is like Save, but also overwrites a later time. Use it if the recorded time was wrong.
 func (f Files) Replace(t time.Time) error {
-	if err := fsx.WriteFileAtomic(f.Saved, []byte(t.UTC().Format(time.RFC3339)), 0o600); err != nil {
-		return errs.E(errs.Internal, "save the time", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "save the time", fsx.WriteFileAtomic(f.Saved, []byte(t.UTC().Format(time.RFC3339)), 0o600))
 }
 
 // CertificateTime returns the time against which the node checks certificate expiry. It falls back to the system
@@ -143,20 +140,7 @@ func (f Files) CertificateClock() func() time.Time {
 	}
 }
 
-func readJSON(path string, v any) error {
-	const op = "read the clock state"
-	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return errs.E(errs.NotFound, op, "%w", err)
-	}
-	if err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
-	}
-	if err := json.Unmarshal(data, v); err != nil {
-		return errs.E(errs.Corrupt, op, "%s: %w", path, err)
-	}
-	return nil
-}
+func readJSON(path string, v any) error { return nodecfg.ReadJSON("read the clock state", path, v) }
 
 func writeJSON(path string, v any) error {
 	const op = "write the clock state"
@@ -164,8 +148,5 @@ func writeJSON(path string, v any) error {
 	if err != nil {
 		return errs.E(errs.Internal, op, "%w", err)
 	}
-	if err := fsx.WriteFileAtomic(path, data, 0o644); err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, op, fsx.WriteFileAtomic(path, data, 0o644))
 }

@@ -1,7 +1,6 @@
 package nodeclock
 
 import (
-	"errors"
 	"io/fs"
 	"os"
 	"time"
@@ -36,10 +35,7 @@ func (Machine) Boot() time.Duration {
 // Step sets the clock.
 func (Machine) Step(t time.Time) error {
 	ts := unix.NsecToTimespec(t.UnixNano())
-	if err := unix.ClockSettime(unix.CLOCK_REALTIME, &ts); err != nil {
-		return errs.E(errs.Internal, "set the clock", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "set the clock", unix.ClockSettime(unix.CLOCK_REALTIME, &ts))
 }
 
 // Slew gradually adjusts the clock by offset, at half a millisecond per second, so the clock never runs backwards.
@@ -56,7 +52,7 @@ func (Machine) Slew(offset time.Duration) error {
 func (Machine) SyncHardwareClock() error {
 	const op = "set the hardware clock"
 	f, err := os.OpenFile(hardwareClock, os.O_RDWR, 0)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENODEV) {
+	if errs.IsAny(err, fs.ErrNotExist, unix.ENXIO, unix.ENODEV) {
 		return nil
 	}
 	if err != nil {
@@ -68,10 +64,7 @@ func (Machine) SyncHardwareClock() error {
 	if r, err := unix.IoctlGetRTCTime(int(f.Fd())); err == nil && now.Sub(fromRTCTime(r)).Abs() < hardwareTolerance {
 		return nil
 	}
-	if err := unix.IoctlSetRTCTime(int(f.Fd()), toRTCTime(now)); err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, op, unix.IoctlSetRTCTime(int(f.Fd()), toRTCTime(now)))
 }
 
 // fromRTCTime and toRTCTime convert struct rtc_time (rtc(4)), whose fields match struct tm.

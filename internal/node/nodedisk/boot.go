@@ -8,13 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path"
 	"runtime"
-	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/arch"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
@@ -202,8 +201,8 @@ func (b Boot) grubFiles() map[string][]byte {
 // withSums adds a SumsFile to files.
 func withSums(files map[string][]byte) map[string][]byte {
 	var sums strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		sum := sha256.Sum256(files[name])
+	for name, content := range mapsx.Sorted(files) {
+		sum := sha256.Sum256(content)
 		sums.WriteString(hex.EncodeToString(sum[:]) + "  " + name + "\n")
 	}
 	files[SumsFile] = []byte(sums.String())

@@ -126,10 +126,7 @@ func BootSlot(root, slot string) (err error) {
 	if err := os.Rename(newMenu, menu); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
 	}
-	if err := syncAll(root); err != nil {
-		return errs.E(errs.Unavailable, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Unavailable, op, syncAll(root))
 }
 
 // syncAll flushes the entire file system that contains root (syncfs(2)).

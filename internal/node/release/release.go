@@ -49,10 +49,7 @@ func Pack(w io.Writer, names, files []string) error {
 			return errs.E(errs.Invalid, op, "%w", err)
 		}
 	}
-	if err := errors.Join(t.Close(), z.Close()); err != nil {
-		return errs.E(errs.Exhausted, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Exhausted, op, errors.Join(t.Close(), z.Close()))
 }
 
 func addFile(t *tar.Writer, name, file string) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/getent"
 	"github.com/runink/runink/internal/slurm/job"
@@ -140,7 +141,7 @@ func (c *Command) deleteAccount(_ context.Context, config *v1.Configuration, nam
 
 // leaveHerds removes a user from herds, and deletes a user who has no others. It reports whether the user was in any.
 func leaveHerds(s *v1.Site, u *v1.User, herds []string) (bool, error) {
-	remaining := slices.DeleteFunc(slices.Clone(u.Herds), func(herd string) bool { return slices.Contains(herds, herd) })
+	remaining := slicesx.Without(u.Herds, func(herd string) bool { return slices.Contains(herds, herd) })
 	switch {
 	case len(remaining) == len(u.Herds):
 		return false, nil
@@ -199,9 +200,7 @@ func (c *Command) addUser(ctx context.Context, config *v1.Configuration, name st
 		if named(config.Herds, herd) == nil {
 			return false, cmdline.Invalid("This account '%.80s' doesn't exist.", r.accounts[i]).WithHint("add it with sacctmgr add account")
 		}
-		if !slices.Contains(u.Herds, herd) {
-			u.Herds = append(u.Herds, herd)
-		}
+		u.Herds = slicesx.AppendNew(u.Herds, herd)
 	}
 	if len(u.Herds) == before {
 		return false, nil
@@ -212,7 +211,7 @@ func (c *Command) addUser(ctx context.Context, config *v1.Configuration, name st
 func (c *Command) modifyUser(_ context.Context, config *v1.Configuration, name string, r request) (bool, error) {
 	s := config.Site
 	u := named(s.Users, name)
-	herds := slices.DeleteFunc(slices.Clone(u.GetHerds()), func(herd string) bool {
+	herds := slicesx.Without(u.GetHerds(), func(herd string) bool {
 		return len(r.accounts) > 0 && !slices.Contains(herdsOf(s, r.accounts), herd)
 	})
 	if len(herds) == 0 {

@@ -23,11 +23,6 @@ const (
 // NewBackoff returns the delays between the attempts or polls of a command.
 func NewBackoff() retry.Backoff { return retry.Gradual(20*time.Millisecond, 2*time.Second) }
 
-// Transient reports whether a call that failed with err may succeed when retried.
-func Transient(err error) bool {
-	return errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout)
-}
-
 // Retry retries a call while the agent or the control plane is unavailable. A request that modifies state must keep
 // the same request ID across retries.
 func (p *Process) Retry(ctx context.Context, call func() error) error {
@@ -37,7 +32,7 @@ func (p *Process) Retry(ctx context.Context, call func() error) error {
 	backoff := NewBackoff()
 	for start, notified := time.Now(), false; ; {
 		err := call()
-		if !Transient(err) {
+		if !errs.IsTransient(err) {
 			return err
 		}
 		if time.Since(start) > RetryTimeout || backoff.Wait(ctx) != nil {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job/notation"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
@@ -73,7 +74,7 @@ func readHosts(file string) (hosts []string, err error) {
 
 func distinct(hosts []string) []string {
 	seen := map[string]bool{}
-	return slices.DeleteFunc(slices.Clone(hosts), func(host string) (repeated bool) {
+	return slicesx.Without(hosts, func(host string) (repeated bool) {
 		repeated, seen[host] = seen[host], true
 		return repeated
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job/notation"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
@@ -62,7 +63,7 @@ func (r RemoteJob) Submission(cluster string, now time.Time) (req *plain.Submiss
 	user := &Process{Name: p.Name, Env: r.Env, Stderr: &stderr}
 	spec, env, script := p.JobSpec(o, r.Dir), user.ExportedEnv(o, false), &plain.Script{Text: text, Umask: 0o022}
 	maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, plain.LimitPrefix) })
-	env.Add(slices.DeleteFunc(slices.Clone(r.Env), func(e string) bool { return !strings.HasPrefix(e, plain.LimitPrefix) }))
+	env.Add(slicesx.Filter(r.Env, func(e string) bool { return strings.HasPrefix(e, plain.LimitPrefix) }))
 	env["SLURM_SUBMIT_DIR"], spec.Name = spec.WorkDir, cmp.Or(spec.Name, p.Name)
 	if user.Getenv("SLURM_UMASK") != "" {
 		if script.Umask, err = user.Umask(); err != nil {

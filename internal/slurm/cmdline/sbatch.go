@@ -186,7 +186,7 @@ func (p *Process) waitFor(ctx context.Context, id uint64) error {
 	for backoff := NewBackoff(); ; {
 		start := time.Now()
 		switch resp, err := p.callAgentOnce(ctx, req); {
-		case err != nil && !Transient(err):
+		case err != nil && !errs.IsTransient(err):
 			return err
 		case resp.End != nil:
 			if resp.End.Notice != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
@@ -14,7 +15,7 @@ const settingsTimeout = 2 * time.Second
 // leader is unavailable, the result is the one that the agent has saved. Without one, Settings retries.
 func (p *Process) Settings(ctx context.Context) (plain.Settings, error) {
 	settings, err := p.SettingsNow(ctx)
-	if !Transient(err) {
+	if !errs.IsTransient(err) {
 		return settings, err
 	}
 	resp, err := p.callAgent(ctx, plain.Request{Cluster: true})
@@ -33,7 +34,7 @@ func (p *Process) SettingsNow(ctx context.Context) (plain.Settings, error) {
 	defer cancel()
 	resp, err := p.callAgentOnce(ctx, plain.Request{Cluster: true})
 	settings := resp.Settings
-	if Transient(err) {
+	if errs.IsTransient(err) {
 		if saved, _, readErr := plain.ReadSettings(p.Socket); readErr == nil {
 			settings, err = saved, nil
 			settings.Stale = true

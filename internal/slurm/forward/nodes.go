@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
@@ -19,15 +21,7 @@ func (v *Invocation) ownNodes(ctx context.Context) (map[string]bool, error) {
 	ctx, cancel := v.limitRetries(ctx)
 	defer cancel()
 	names, err := v.Queries.OwnNodes(ctx)
-	return setOf(names), err
-}
-
-func setOf(names []string) map[string]bool {
-	set := map[string]bool{}
-	for _, name := range names {
-		set[name] = true
-	}
-	return set
+	return mapsx.SetOf(names), err
 }
 
 // routeNodes gives each system its part of a host list.
@@ -136,7 +130,7 @@ func (v *Invocation) withoutNodes(partitions []partition, moved map[string]bool)
 	var names, nodes []string
 	anyMoved := false
 	for _, p := range partitions {
-		remaining := slices.DeleteFunc(slices.Clone(p.nodes), func(name string) bool { return moved[name] })
+		remaining := slicesx.Without(p.nodes, func(name string) bool { return moved[name] })
 		anyMoved = anyMoved || len(remaining) < len(p.nodes)
 		if len(remaining) > 0 || len(p.nodes) == 0 && !v.isOwnPartition(p.name) {
 			names, nodes = append(names, p.name), append(nodes, remaining...)
@@ -153,7 +147,7 @@ func (v *Invocation) withoutNodes(partitions []partition, moved map[string]bool)
 		if err != nil {
 			return v.Args // The listing reports the malformed list.
 		}
-		wanted := setOf(hosts)
+		wanted := mapsx.SetOf(hosts)
 		nodes = slices.DeleteFunc(nodes, func(name string) bool { return !wanted[name] })
 	}
 	slices.SortFunc(nodes, v.Queries.Compare)

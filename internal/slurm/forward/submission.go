@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
@@ -32,7 +33,7 @@ func (v *Invocation) routeSubmission(ctx context.Context) (route, error) {
 	if err := v.checkSingleton(ctx, own); err != nil {
 		return route{}, err
 	}
-	usable := slices.DeleteFunc(slices.Clone(partitions), func(name string) bool { return v.isOwnPartition(name) != own })
+	usable := slicesx.Without(partitions, func(name string) bool { return v.isOwnPartition(name) != own })
 	if len(usable) < len(partitions) {
 		v.Notice("a job cannot wait in both Slurm and Runink, so it waits only in %s", strings.Join(usable, ","))
 	}
@@ -95,7 +96,7 @@ func (v *Invocation) checkSingleton(ctx context.Context, own bool) error {
 	}
 	// The squeue beside this command lists both systems.
 	squeue := exec.CommandContext(ctx, filepath.Join(filepath.Dir(self), "squeue"), "--noheader", "--format=%A", "--user="+fmt.Sprint(os.Geteuid()), "--name="+v.jobName())
-	squeue.Env = slices.DeleteFunc(slices.Clone(v.Env), func(entry string) bool { return strings.HasPrefix(entry, "SQUEUE_") })
+	squeue.Env = slicesx.Without(v.Env, func(entry string) bool { return strings.HasPrefix(entry, "SQUEUE_") })
 	squeue.Stderr = v.Stderr
 	out, err := squeue.Output()
 	if err != nil {

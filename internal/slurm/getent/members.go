@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 
@@ -12,6 +11,8 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -64,7 +65,7 @@ func (s Sync) Plan(ctx context.Context, recorded *v1.Site) (*Changes, error) {
 		return nil, err
 	}
 	// SSSD notices that it is offline only after a lookup, so this check comes last.
-	p := planner{Sync: s, groups: groups, found: map[string]*v1.User{}, owners: map[uint32]string{}, Changes: Changes{Put: &v1.Site{}}}
+	p := planner{Sync: s, groups: groups, found: map[string]*v1.User{}, owners: map[uint32]string{}, Put: &v1.Site{}}
 	p.TrustAbsence = s.TrustAbsence || sssdIsOnline(ctx)
 	p.addFound(found, recorded.Users)
 	if err := p.planGroups(ctx, recorded); err != nil {
@@ -74,8 +75,8 @@ func (s Sync) Plan(ctx context.Context, recorded *v1.Site) (*Changes, error) {
 		p.planUser(old)
 		delete(p.found, old.Name)
 	}
-	for _, name := range slices.Sorted(maps.Keys(p.found)) {
-		if len(p.found[name].Herds) > 0 {
+	for name, found := range mapsx.Sorted(p.found) {
+		if len(found.Herds) > 0 {
 			p.planUser(&v1.User{Name: name, Shares: 1})
 		}
 	}
@@ -170,8 +171,8 @@ func (p *planner) addFound(byName map[string]*v1.User, recorded []*v1.User) {
 // member's record has it already. It is not registered, because submit hosts could then give it to anybody.
 func (p *planner) planGroups(ctx context.Context, recorded *v1.Site) error {
 	var members []*v1.User
-	for _, name := range slices.Sorted(maps.Keys(p.found)) {
-		if u := p.found[name]; len(u.Herds) > 0 {
+	for _, u := range mapsx.Sorted(p.found) {
+		if len(u.Herds) > 0 {
 			members = append(members, u)
 		}
 	}
@@ -238,9 +239,7 @@ func (p *planner) planUser(old *v1.User) {
 // updateMember adds a member's herds, even if the cluster cannot store the member's other details.
 func (p *planner) updateMember(u, found *v1.User) {
 	for _, herd := range found.Herds {
-		if !slices.Contains(u.Herds, herd) {
-			u.Herds = append(u.Herds, herd)
-		}
+		u.Herds = slicesx.AppendNew(u.Herds, herd)
 	}
 	if u.Directory == nil {
 		u.Directory = &v1.UserDirectory{}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -34,7 +35,7 @@ func WithholdSystemGroups(u *v1.User, known []*v1.Group, granted []uint32) (with
 	if withhold(u.Gid) {
 		u.Gid = job.UsersGID
 	}
-	u.Groups = slices.DeleteFunc(slices.Clone(u.Groups), func(gid uint32) bool { return gid == u.Gid || withhold(gid) })
+	u.Groups = slicesx.Without(u.Groups, func(gid uint32) bool { return gid == u.Gid || withhold(gid) })
 	return withheld
 }
 

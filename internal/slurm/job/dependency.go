@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // DependencyText formats a dependency in sbatch's syntax, such as afterok:12 or afterok:12_3.
@@ -21,10 +22,7 @@ func DependencyText(d *v1.JobDependency) string {
 // DependenciesText formats up to ten dependencies. It joins them with "or" if anyOne is set, and with "and"
 // otherwise.
 func DependenciesText(all []*v1.JobDependency, anyOne bool) string {
-	var texts []string
-	for _, d := range all[:min(len(all), 10)] {
-		texts = append(texts, DependencyText(d))
-	}
+	texts := slicesx.Map(all[:min(len(all), 10)], DependencyText)
 	if more := len(all) - len(texts); more > 0 {
 		texts = append(texts, fmt.Sprint(more, " more"))
 	}

@@ -3,10 +3,10 @@ package job
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // GPUs returns the number of GPUs among named resources. A GPU that is listed under both gpu and gpu/TYPE is counted
@@ -65,8 +65,8 @@ func TRESPerTask(spec *v1.JobSpec) string {
 	if spec.CpusPerTask > 0 {
 		items = append(items, fmt.Sprint("cpu=", spec.CpusPerTask))
 	}
-	for _, name := range slices.Sorted(maps.Keys(spec.PerTask)) {
-		items = append(items, fmt.Sprint("gres/", strings.Replace(name, "/", ":", 1), "=", spec.PerTask[name]))
+	for name, count := range mapsx.Sorted(spec.PerTask) {
+		items = append(items, fmt.Sprint("gres/", strings.Replace(name, "/", ":", 1), "=", count))
 	}
 	return strings.Join(items, ",")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slurm/job"
+	"github.com/runink/runink/internal/wake"
 )
 
 // reconnectTimeout is long enough for a job to start, an agent to restart or a leader to be elected. A call with
@@ -59,11 +60,6 @@ type Call struct {
 	received int64
 }
 
-// Transient reports whether a call that failed with err may succeed later.
-func Transient(err error) bool {
-	return errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout)
-}
-
 // Open opens a call and returns it with the job's first response. Notices that precede the response are passed to
 // onNotice. Open retries while the job is unreachable. The call lasts until Close; ctx only cancels the wait for the
 // response.
@@ -96,7 +92,7 @@ func (c *Call) reconnect() (*v1.StepOutput, error) {
 		if err == nil {
 			m, err = c.stream.Recv()
 		}
-		if err = apiclient.FromStatus("connect to the job", err); !Transient(err) || c.open.Session == "" && time.Since(start) > reconnectTimeout {
+		if err = apiclient.FromStatus("connect to the job", err); !errs.IsTransient(err) || c.open.Session == "" && time.Since(start) > reconnectTimeout {
 			return m, err
 		}
 		if err := backoff.Wait(c.ctx); err != nil {
@@ -171,7 +167,7 @@ func (c *Call) Recv() (*v1.StepOutput, error) {
 			return nil, io.EOF
 		}
 		err = apiclient.FromStatus("connect to the job", err)
-		if c.open.Session != "" && Transient(err) {
+		if c.open.Session != "" && errs.IsTransient(err) {
 			if _, err = c.reconnect(); err == nil {
 				continue
 			}
@@ -183,10 +179,7 @@ func (c *Call) Recv() (*v1.StepOutput, error) {
 		}
 		if m.GetInputTaken() > c.inputConsumed { // each node reports its own count
 			c.inputConsumed = m.GetInputTaken()
-			select {
-			case c.inputWanted <- struct{}{}:
-			default:
-			}
+			wake.Up(c.inputWanted)
 		}
 	}
 }

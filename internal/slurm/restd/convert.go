@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
@@ -19,12 +19,12 @@ type converter func(value any) ([]string, error)
 // convert translates all values. In errors, prefix precedes each name.
 func convert(values object, prefix string, converters map[string]converter) (fields []cmdline.Field, err error) {
 	var unsupported []string
-	for _, name := range slices.Sorted(maps.Keys(values)) {
+	for name, value := range mapsx.Sorted(values) {
 		if converters[name] == nil {
 			unsupported = append(unsupported, prefix+name)
 			continue
 		}
-		options, err := converters[name](values[name])
+		options, err := converters[name](value)
 		if err != nil {
 			return nil, cmdline.Invalid("%s%s: %w", prefix, name, err)
 		}

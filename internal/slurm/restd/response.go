@@ -6,12 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm"
 )
 
@@ -92,12 +91,12 @@ func (h handler) respond(w http.ResponseWriter, r *request, status int, body obj
 func encode(w io.Writer, body object) error {
 	out := bufio.NewWriterSize(w, 32<<10) // retains the first write error
 	encoder, separator := json.NewEncoder(out), "{"
-	for _, name := range slices.Sorted(maps.Keys(body)) {
+	for name, value := range mapsx.Sorted(body) {
 		fmt.Fprintf(out, "%s%q:", separator, name)
 		separator = ","
-		list, isList := body[name].(rows)
+		list, isList := value.(rows)
 		if !isList {
-			if err := encoder.Encode(body[name]); err != nil {
+			if err := encoder.Encode(value); err != nil {
 				return err
 			}
 			continue

@@ -12,13 +12,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/trust/pki"
 )
 
 const (
@@ -34,21 +34,13 @@ const (
 // Listen listens with TLS, or with plain TCP if certFile is empty and the address is a loopback address. Each
 // handshake reads the files again, so a renewed certificate needs no restart.
 func Listen(ctx context.Context, address, certFile, keyFile string, log *slog.Logger) (net.Listener, error) {
-	var current atomic.Pointer[tls.Certificate]
-	load := func() error {
-		pair, err := tls.LoadX509KeyPair(certFile, keyFile)
-		if err != nil {
-			return errs.WrapAs(errs.Invalid, "load the certificate", err)
-		}
-		current.Store(&pair)
-		return nil
-	}
+	var config *tls.Config
 	addr, err := net.ResolveTCPAddr("tcp", address)
 	switch {
 	case err != nil:
 		return nil, errs.WrapAs(errs.Invalid, "listen", err)
 	case certFile != "":
-		if err := load(); err != nil {
+		if config, err = pki.ReloadingServerConfig(certFile, keyFile, log); err != nil {
 			return nil, err
 		}
 	case !addr.IP.IsLoopback():
@@ -62,12 +54,7 @@ func Listen(ctx context.Context, address, certFile, keyFile string, log *slog.Lo
 	if certFile == "" {
 		return l, nil
 	}
-	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		if err := load(); err != nil {
-			log.Warn("using the previous certificate", "err", err)
-		}
-		return current.Load(), nil
-	}}), nil
+	return tls.NewListener(l, config), nil
 }
 
 // Serve serves the API until ctx is done, and then finishes the requests in progress. jobs must have no credentials

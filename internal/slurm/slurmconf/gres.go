@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
@@ -86,7 +87,7 @@ func (n *nodeImporter) importGPUTypes() {
 		if strings.Join(types, "") == "" {
 			types = slices.Collect(maps.Values(files[name]))
 		}
-		types = slices.Compact(slices.Sorted(slices.Values(types)))
+		types = slicesx.Distinct(types)
 		source := setting{declared[0].Place, "Type", strings.Join(types, ",")}
 		switch {
 		case source.value == "":

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -25,7 +26,7 @@ func (im *importer) reportLeftover(format string, args ...any) bool {
 // findLeftovers handles users, their herds and budgets. It ignores the herds that a user has through a Unix group.
 func (x *userImporter) findLeftovers() {
 	for _, recorded := range x.cluster.Site.GetUsers() {
-		kept := slices.DeleteFunc(slices.Clone(recorded.Herds), func(herd string) bool {
+		kept := slicesx.Without(recorded.Herds, func(herd string) bool {
 			isInDump := slices.ContainsFunc(x.associations[recorded.Name], func(a *v1.Association) bool { return a.Herd == herd })
 			isLeftover := !isInDump && !x.unplanned[recorded.Name] && !slices.Contains(recorded.Directory.GetHerds(), herd)
 			return isLeftover && x.reportLeftover("user %s in herd %s", recorded.Name, herd)

@@ -14,6 +14,7 @@ import (
 	utf "golang.org/x/text/encoding/unicode"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Place identifies a line in a file.
@@ -283,7 +284,7 @@ func (im *importer) withDefaults(kind string) (all []entry) {
 		if !e[0].is(kind) {
 			continue
 		}
-		inherited := slices.DeleteFunc(slices.Clone(defaults), func(d setting) bool {
+		inherited := slicesx.Without(defaults, func(d setting) bool {
 			return slices.ContainsFunc(e[1:], func(s setting) bool { return s.is(d.key) })
 		})
 		if e[0].value == "" {

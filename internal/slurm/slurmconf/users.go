@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/getent"
 	"github.com/runink/runink/internal/slurm/job"
 )
@@ -165,9 +166,7 @@ func (x *userImporter) importAssociation(e entry, account string) {
 	}
 	herd := x.herdOf(account)
 	x.limits[u.Name] = append(x.limits[u.Name], limits)
-	if !slices.Contains(u.Herds, herd) {
-		u.Herds = append(u.Herds, herd)
-	}
+	u.Herds = slicesx.AppendNew(u.Herds, herd)
 	x.reportImported(e[0], "uid %d in herd %s", u.Uid, herd)
 	a, rule := &v1.Association{Herd: herd}, x.qosRules[account]
 	if name := e.get("Partition").value; name != "" {
@@ -230,7 +229,7 @@ func (x *userImporter) accessOf(u *v1.User) *v1.UserAccess {
 }
 
 func (im *importer) lookUpGroups(keys []string) map[string]*v1.Group {
-	groups, err := im.names.Groups(slices.Compact(slices.Sorted(slices.Values(keys))))
+	groups, err := im.names.Groups(slicesx.Distinct(keys))
 	im.fail(err)
 	return groups
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
 )
 
 // An announcement prepares the disk for an expected change to the firmware's measurements (see Header.Announced). It
@@ -38,9 +39,7 @@ func RequestAnnouncement(ctx context.Context, runDir, statusDir string) error {
 		if _, err := os.Stat(request); errors.Is(err, fs.ErrNotExist) {
 			break
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 			return errs.E(errs.Conflict, op, "the TPM did not respond in time").WithHint("try again, and see the node's console for details")
 		}
 	}

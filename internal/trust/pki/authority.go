@@ -35,9 +35,6 @@ type Authority struct {
 // Cert returns the CA's own certificate.
 func (a *Authority) Cert() *x509.Certificate { return a.Chain[0] }
 
-// Root returns the last certificate in the CA's chain.
-func (a *Authority) Root() *x509.Certificate { return a.Chain[len(a.Chain)-1] }
-
 // NewRoot creates a cluster's root CA, which the operator keeps.
 func NewRoot(cluster string, now time.Time) (*Authority, error) {
 	return selfSigned(pkix.Name{CommonName: "runink root of " + cluster, Organization: []string{cluster}}, rootPathLen, now, RootLife)

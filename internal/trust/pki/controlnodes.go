@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 const controlNodesFile = "control-nodes.json"
@@ -26,11 +27,9 @@ func (c ControlNodes) Update(current []string) ControlNodes {
 // come first, because they may be the only reachable ones, such as that of a load balancer. Those of former control
 // nodes come last. They are not dropped, because the cluster may be restored on those machines.
 func (c ControlNodes) Addresses(configured []string) (all []string) {
-	preferred := slices.DeleteFunc(slices.Clone(configured), func(a string) bool { return slices.Contains(c.Former, a) })
+	preferred := slicesx.Without(configured, func(a string) bool { return slices.Contains(c.Former, a) })
 	for _, a := range slices.Concat(preferred, c.Current, configured) {
-		if !slices.Contains(all, a) {
-			all = append(all, a)
-		}
+		all = slicesx.AppendNew(all, a)
 	}
 	return all
 }

@@ -6,12 +6,15 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
+	"sync/atomic"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
@@ -83,10 +86,7 @@ func SaveKey(path string, k *ecdsa.PrivateKey) error {
 	if err != nil {
 		return err
 	}
-	if err := fsx.WriteFileAtomic(path, data, 0o600); err != nil {
-		return errs.E(errs.Internal, "write key", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "write key", fsx.WriteFileAtomic(path, data, 0o600))
 }
 
 // LoadKey reads a key file. It returns NotFound if the file does not exist.
@@ -163,10 +163,7 @@ func DER(certs []*x509.Certificate) [][]byte {
 
 // SaveCerts atomically writes the certificates to path with mode 0644.
 func SaveCerts(path string, certs ...*x509.Certificate) error {
-	if err := fsx.WriteFileAtomic(path, EncodeCerts(certs...), 0o644); err != nil {
-		return errs.E(errs.Internal, "write certificates", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "write certificates", fsx.WriteFileAtomic(path, EncodeCerts(certs...), 0o644))
 }
 
 // LoadCerts reads a certificate file. It returns NotFound if the file does not exist.
@@ -191,4 +188,26 @@ func readFile(op, path string) ([]byte, error) {
 		return nil, errs.E(errs.Internal, op, "%w", err)
 	}
 	return data, nil
+}
+
+// ReloadingServerConfig returns a configuration that reads a PEM certificate and key at each handshake, so that a
+// renewal needs no restart. If that fails, the previous pair is used.
+//
+// Errors: Invalid if the files cannot be loaded now.
+func ReloadingServerConfig(certFile, keyFile string, log *slog.Logger) (*tls.Config, error) {
+	var current atomic.Pointer[tls.Certificate]
+	load := func() error {
+		pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+		if err != nil {
+			return errs.WrapAs(errs.Invalid, "load the certificate", err)
+		}
+		current.Store(&pair)
+		return nil
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if err := load(); err != nil {
+			log.Warn("using the previous certificate", "err", err)
+		}
+		return current.Load(), nil
+	}}, load()
 }

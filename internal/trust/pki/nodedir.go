@@ -213,20 +213,14 @@ func (d NodeDir) TLSCertificate() (*tls.Certificate, error) {
 }
 
 func (d NodeDir) ensureDir() error {
-	if err := os.MkdirAll(string(d), 0o700); err != nil {
-		return errs.E(errs.Internal, "create node identity directory", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "create node identity directory", os.MkdirAll(string(d), 0o700))
 }
 
 func (d NodeDir) write(name string, data []byte, mode os.FileMode) error {
 	if err := d.ensureDir(); err != nil {
 		return err
 	}
-	if err := fsx.WriteFileAtomic(d.Path(name), data, mode); err != nil {
-		return errs.E(errs.Internal, "write "+d.Path(name), "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "write "+d.Path(name), fsx.WriteFileAtomic(d.Path(name), data, mode))
 }
 
 // WireGuardPublic returns the public key for WireGuardKey.

@@ -35,10 +35,7 @@ func SaveRing(path string, keys ...KEK) error {
 	for _, k := range keys {
 		text.WriteString(hex.EncodeToString(k.key) + "\n")
 	}
-	if err := fsx.WriteFileAtomic(path, []byte(text.String()), 0o600); err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, op, fsx.WriteFileAtomic(path, []byte(text.String()), 0o600))
 }
 
 // LoadRing reads a file written by SaveRing. It returns NotFound if the file does not exist.

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/foxboron/go-uefi/efi/signature"
@@ -15,6 +14,7 @@ import (
 	"github.com/foxboron/go-uefi/efivar"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/trust/efi"
 )
 
@@ -39,9 +39,7 @@ func Revoke(keyDir string, programs []string) (all []string, err error) {
 	}
 	oldCount := len(all)
 	for _, p := range programs {
-		if !slices.Contains(all, p) {
-			all = append(all, p)
-		}
+		all = slicesx.AppendNew(all, p)
 	}
 	if len(all) == oldCount { // Signing again would change the next image needlessly.
 		return all, nil

@@ -191,7 +191,7 @@ func (t *TPM) Unseal(sealed Sealed) (key []byte, err error) {
 		}
 		return err
 	})
-	if errors.Is(err, tpm2.TPMRCPolicyFail) || errors.Is(err, tpm2.TPMRCPolicy) {
+	if errs.IsAny(err, tpm2.TPMRCPolicyFail, tpm2.TPMRCPolicy) {
 		return nil, Firmware
 	}
 	if !errors.Is(err, tpm2.TPMRCIntegrity) {

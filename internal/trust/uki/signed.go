@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/trust/signer"
 )
 
@@ -97,7 +98,7 @@ func (i Info) Value(key string) string {
 // stored alongside a UKI. A stored copy of a signed argument would conflict with a later UKI that changes its value.
 func (i Info) UnsignedArgs(args []string) []string {
 	signed := i.Source().Args()
-	return slices.DeleteFunc(slices.Clone(args), func(w string) bool {
+	return slicesx.Without(args, func(w string) bool {
 		return !strings.HasPrefix(w, nodecfg.Prefix) || slices.Contains(signed, w)
 	})
 }

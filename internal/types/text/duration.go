@@ -6,9 +6,9 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -25,7 +25,7 @@ var (
 )
 
 func lazyRegexp(s string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(s) })
+	return lazyregexp.New(s)
 }
 
 // Duration parses "1h30m", "30d", "01:30:00" and "PT1H30M".

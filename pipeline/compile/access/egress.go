@@ -20,13 +20,13 @@ func parseEgress(g *graph.Graph, b *graph.Block) {
 		switch {
 		case arg == nil: // already reported
 		case b.Kind != plan.KindStep:
-			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@egress is not allowed on a @%s", b.Kind).
+			g.Diags.AddAt(lang.CodeMisplaced, m, "@egress is not allowed on a @%s", b.Kind).
 				WithHint("remove it; a source or sink connects to the host in its URI")
 		case b.IsBuiltin() && !b.IsExternal():
-			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@egress is not allowed on built-in step %s, which makes no connections", b.Name).
+			g.Diags.AddAt(lang.CodeMisplaced, m, "@egress is not allowed on built-in step %s, which makes no connections", b.Name).
 				WithHint("move it to the Go step that connects")
 		case slices.Contains(b.Egress, arg.Value.Text):
-			g.Diags.Add(lang.CodeDuplicate, m.Pos, m.Width(), "duplicate @egress address %s", arg.Value.Text).WithHint("remove one of them")
+			g.Diags.AddAt(lang.CodeDuplicate, m, "duplicate @egress address %s", arg.Value.Text).WithHint("remove one of them")
 		case checkAddress(g, arg.Value):
 			b.Egress = append(b.Egress, arg.Value.Text)
 		}
@@ -46,7 +46,7 @@ func checkAddress(g *graph.Graph, v lang.Value) bool {
 			return true
 		}
 	}
-	d := g.Diags.Add(lang.CodeValue, v.At(0), max(len(v.Text), 1), "invalid address %q: expected HOST:PORT", v.Text)
+	d := g.Diags.AddAtText(lang.CodeValue, v, "invalid address %q: expected HOST:PORT", v.Text)
 	ports := map[string]string{"http": "80", "https": "443"}
 	if u, err := url.Parse(v.Text); err == nil && ports[u.Scheme] != "" && u.Hostname() != "" {
 		if u.Port() != "" {
@@ -66,7 +66,7 @@ func checkEgressUsable(g *graph.Graph) {
 			continue
 		}
 		m := b.AST.Mod("egress")[0]
-		g.Diags.Add(lang.CodeSignature, m.Pos, m.Width(), "%s cannot open connections because it has no *sdk.Context parameter", b.Step.Func).
+		g.Diags.AddAt(lang.CodeSignature, m, "%s cannot open connections because it has no *sdk.Context parameter", b.Step.Func).
 			WithHint("add a *sdk.Context as the first parameter and call its Dial method")
 	}
 }

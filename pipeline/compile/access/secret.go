@@ -22,30 +22,30 @@ func parseSecrets(g *graph.Graph, b *graph.Block) {
 		switch {
 		case b.IsLLM():
 			if as := m.Arg("as"); as == nil || as.Value.Text != "auth" || len(b.Secrets) > 0 {
-				g.Diags.Add(lang.CodeValue, m.Pos, m.Width(), "an @llm step takes exactly one secret, its provider's API key").WithHint(`write a single @secret(%q, as="auth")`, arg.Value.Text)
+				g.Diags.AddAt(lang.CodeValue, m, "an @llm step takes exactly one secret, its provider's API key").WithHint(`write a single @secret(%q, as="auth")`, arg.Value.Text)
 				continue
 			}
 		case b.IsExternal():
 			if as := m.Arg("as"); as == nil || !strings.HasPrefix(as.Value.Text, "env:") {
-				g.Diags.Add(lang.CodeValue, m.Pos, m.Width(), "step %s can read a secret only from an environment variable", b.Name).WithHint(`write @secret(%q, as="env:NAME")`, arg.Value.Text)
+				g.Diags.AddAt(lang.CodeValue, m, "step %s can read a secret only from an environment variable", b.Name).WithHint(`write @secret(%q, as="env:NAME")`, arg.Value.Text)
 				continue
 			}
 		case b.Connector != nil:
 			if as := m.Arg("as"); as == nil || as.Value.Text != "auth" {
-				g.Diags.Add(lang.CodeValue, m.Pos, m.Width(), `@secret on a @%s is passed to its connector and requires as="auth"`, b.Kind).WithHint(`write @secret(%q, as="auth")`, arg.Value.Text)
+				g.Diags.AddAt(lang.CodeValue, m, `@secret on a @%s is passed to its connector and requires as="auth"`, b.Kind).WithHint(`write @secret(%q, as="auth")`, arg.Value.Text)
 				continue
 			}
 		case plan.Scheme(b.URI) != "": // a connector error was already reported
 			continue
 		case b.Kind == plan.KindSource, b.Kind == plan.KindSink:
-			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@secret is not allowed on a file @%s, which needs no credentials", b.Kind).WithHint("remove it")
+			g.Diags.AddAt(lang.CodeMisplaced, m, "@secret is not allowed on a file @%s, which needs no credentials", b.Kind).WithHint("remove it")
 			continue
 		case b.Kind != plan.KindStep:
-			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@secret is not allowed on a @%s", b.Kind).
+			g.Diags.AddAt(lang.CodeMisplaced, m, "@secret is not allowed on a @%s", b.Kind).
 				WithHint("move it to the @step that reads the secret")
 			continue
 		case b.IsBuiltin():
-			g.Diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@secret is not allowed on built-in step %s, which cannot read secrets", b.Name).
+			g.Diags.AddAt(lang.CodeMisplaced, m, "@secret is not allowed on built-in step %s, which cannot read secrets", b.Name).
 				WithHint("move it to the Go step that reads the secret")
 			continue
 		}
@@ -60,7 +60,7 @@ func parseSecrets(g *graph.Graph, b *graph.Block) {
 func parseSecret(g *graph.Graph, b *graph.Block, m *lang.Annotation, path lang.Value) (plan.Secret, bool) {
 	x := plan.Secret{Path: path.Text, Pos: m.Pos}
 	if !plan.IsSecretPath(x.Path) {
-		d := g.Diags.Add(lang.CodeValue, path.At(0), max(len(path.Text), 1), "invalid secret path %q", x.Path)
+		d := g.Diags.AddAtText(lang.CodeValue, path, "invalid secret path %q", x.Path)
 		if lower := strings.ToLower(x.Path); plan.IsSecretPath(lower) {
 			d.WithHint("secret paths are lower case; write %q", lower)
 		} else {
@@ -84,7 +84,7 @@ func parseSecret(g *graph.Graph, b *graph.Block, m *lang.Annotation, path lang.V
 		return x, false
 	case v.Text == "file":
 		if x.File = plan.SecretFileName(x.Path); len(x.File) > plan.MaxSecretFile {
-			g.Diags.Add(lang.CodeValue, path.At(0), len(path.Text), "the path of a secret with as=\"file\" must not exceed %d characters", plan.MaxSecretFile).
+			g.Diags.AddAtText(lang.CodeValue, path, "the path of a secret with as=\"file\" must not exceed %d characters", plan.MaxSecretFile).
 				WithHint("shorten the path, or omit as= and read the secret with ctx.Secret(%q)", x.Path)
 			return x, false
 		}
@@ -146,7 +146,7 @@ func checkSecretConflicts(g *graph.Graph, b *graph.Block, x *plan.Secret, m *lan
 				conflict = "file " + x.File + " is used for two secrets, " + y.Path + " and " + x.Path
 			}
 			if conflict != "" {
-				g.Diags.Add(lang.CodeDuplicate, m.Pos, m.Width(), "%s", conflict).Note("the first one is at %s", y.Pos).WithHint("%s", hint)
+				g.Diags.AddAt(lang.CodeDuplicate, m, "%s", conflict).Note("the first one is at %s", y.Pos).WithHint("%s", hint)
 				return false
 			}
 		}

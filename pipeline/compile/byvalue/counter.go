@@ -3,6 +3,7 @@ package byvalue
 import (
 	"cmp"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/compile/graph"
@@ -25,10 +26,7 @@ func SetKeyTypes(g *graph.Graph, at lang.Value, step *plan.Step, left, right *gr
 		case !ok || a == types.Null || b == types.Null:
 			r.refuse(at, `use @quality("sql", query=…)`, "only one side of the key %s has the type %s", pair.Left, cmp.Or(a, b))
 		case r.mayKey(at, pair.Left, []string{pair.Left}, common):
-			if step.KeyTypes == nil {
-				step.KeyTypes = map[int]string{}
-			}
-			step.KeyTypes[i] = common.String()
+			mapsx.Set(&step.KeyTypes, i, common.String())
 		}
 	}
 }

@@ -47,7 +47,7 @@ func NewScope(g *graph.Graph, from *graph.Block, fields []plan.Field) *Scope {
 
 // refuse reports an argument that would compare texts.
 func (s *Scope) refuse(at lang.Value, hint, format string, args ...any) {
-	s.g.Diags.Add(lang.CodeType, at.Pos, at.Width(), format, args...).WithHint("%s", hint)
+	s.g.Diags.AddAt(lang.CodeType, at, format, args...).WithHint("%s", hint)
 }
 
 // substitute gives the parameters in text the form that package expr reads.

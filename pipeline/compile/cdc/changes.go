@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/gotypes"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
@@ -297,10 +299,7 @@ func (f *changeFlow) checkSink(sink *graph.Block, p changePath) {
 		f.sinksByColumn[sourceColumn] = append(f.sinksByColumn[sourceColumn], sink)
 		storesOperation = storesOperation || sourceColumn == op && column != operation
 	}
-	if f.sourceColumnsBySink[sink] == nil {
-		f.sourceColumnsBySink[sink] = map[string]string{}
-	}
-	maps.Copy(f.sourceColumnsBySink[sink], p.verbatim)
+	maps.Copy(mapsx.Inner(f.sourceColumnsBySink, sink), p.verbatim)
 	f.splitVisible = f.splitVisible || storesOperation
 	isReplica := p.statefulBlock == nil && slices.Contains(p.origins[operation], op)
 	f.hasReplica = f.hasReplica || isReplica
@@ -323,7 +322,7 @@ func (f *changeFlow) checkSink(sink *graph.Block, p changePath) {
 // outcome of a condition. The source is told to send each such update as a delete followed by an insert.
 func (f *changeFlow) checkReplica(sink *graph.Block, p changePath) {
 	key := p.originsOf(strings.Split(sink.Connector.Options["key"], ","))
-	nonKeyColumns := slices.DeleteFunc(slices.Clone(p.conditionColumns), func(c string) bool { return c == f.source.Operation || slices.Contains(key, c) })
+	nonKeyColumns := slicesx.Without(p.conditionColumns, func(c string) bool { return c == f.source.Operation || slices.Contains(key, c) })
 	table := sink.Connector.Namespace + " " + sink.Connector.Name
 	switch {
 	case len(nonKeyColumns) == 0:

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator/changelog"
@@ -67,7 +68,7 @@ func TableOf(g *graph.Graph, source *graph.Block) *graph.Stream {
 	}
 	b := addStep(g, source, "table", "the current rows of "+source.Name, slices.Index(g.Blocks, source)+1, source.Output)
 	b.Step = &plan.Step{Kind: plan.StepKind(changelog.Table.Name), Fields: []string{source.Operation}}
-	setOutput(b, slices.DeleteFunc(slices.Clone(source.OutSchema.Fields), func(f plan.Field) bool { return f.Name == source.Operation }), source.Output)
+	setOutput(b, slicesx.Without(source.OutSchema.Fields, func(f plan.Field) bool { return f.Name == source.Operation }), source.Output)
 	source.Flow.Changelog = true
 	return b.Output
 }
@@ -94,7 +95,7 @@ func addStep(g *graph.Graph, owner *graph.Block, suffix, prose string, at int, i
 
 // setOutput sets the columns of an added step. Those that the given streams have are copies.
 func setOutput(b *graph.Block, fields []plan.Field, from ...*graph.Stream) {
-	b.OutSchema = (&graph.Schema{Schema: plan.Schema{Name: b.Name, Fields: fields}}).WithDigest()
+	b.OutSchema = (&graph.Schema{Name: b.Name, Fields: fields}).WithDigest()
 	b.Output = &graph.Stream{Block: b, Schema: b.OutSchema}
 	for _, f := range fields {
 		b.FromFields[f.Name] = nil

@@ -49,7 +49,7 @@ func (f *changeFlow) proposeWidening(usage map[*graph.Block]*connector.Usage, pr
 			if !f.computed[x.Name] && len(f.sinksByColumn[x.Name]) == 0 {
 				continue
 			}
-			f.Diags.Add(lang.CodeContract, b.Pos, b.Width(), "column %s has no declared precision and is inferred as %s from its current values; a later value with more digits will fail the run", x.Name, x.Type).Warn().
+			f.Diags.AddAt(lang.CodeContract, b, "column %s has no declared precision and is inferred as %s from its current values; a later value with more digits will fail the run", x.Name, x.Type).Warn().
 				WithHint(`set its type on the source, as in types=["%s=decimal(38,6)"], or declare its precision in the table`, x.Name)
 		}
 	}

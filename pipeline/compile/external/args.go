@@ -4,14 +4,14 @@ package external
 import (
 	"cmp"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
@@ -40,7 +40,7 @@ func Parse(g *graph.Graph, b *graph.Block, dir string) map[string][]byte {
 		p.parseArg(&head.Args[i])
 	}
 	if p.step.Script == "" && len(p.step.Command) == 0 {
-		g.Diags.Add(lang.CodeValue, b.Pos, b.Width(), "step %q requires command=", b.Name).WithHint(`write command=["./score", "--fast"]`)
+		g.Diags.AddAt(lang.CodeValue, b, "step %q requires command=", b.Name).WithHint(`write command=["./score", "--fast"]`)
 	}
 	if b.PackagesArg != nil {
 		p.addPackages(b.PackagesArg.Value)
@@ -53,7 +53,7 @@ func Parse(g *graph.Graph, b *graph.Block, dir string) map[string][]byte {
 }
 
 func (p *parser) badValue(v lang.Value, format string, args ...any) *lang.Diagnostic {
-	return p.Diags.Add(lang.CodeValue, v.Pos, v.Width(), format, args...)
+	return p.Diags.AddAt(lang.CodeValue, v, format, args...)
 }
 
 func (p *parser) parseTarget(v lang.Value) {
@@ -119,18 +119,14 @@ func (p *parser) parseSetting(a *lang.Arg) {
 // Python has spellings that JSON lacks. As a string, False would be true.
 var (
 	pythonConstants = map[string]string{"True": "true", "False": "false", "None": "null"}
-	pythonFloat     = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(-?)(?:\.(\d+)|(\d+)\.)$`) })
+	pythonFloat     = lazyregexp.New(`^(-?)(?:\.(\d+)|(\d+)\.)$`)
 )
 
 // settingOf returns the JSON value of a setting. Without quotes, numbers, booleans and null keep their meaning.
 func (p *parser) settingOf(v lang.Value) any {
 	switch {
 	case v.Kind == lang.ValueList:
-		list := make([]any, len(v.List))
-		for i, element := range v.List {
-			list[i] = p.settingOf(element)
-		}
-		return list
+		return slicesx.Map(v.List, p.settingOf)
 	case v.Kind == lang.ValueBare && json.Valid([]byte(v.Text)):
 		return json.RawMessage(v.Text)
 	case v.Kind == lang.ValueBare && pythonConstants[v.Text] != "":

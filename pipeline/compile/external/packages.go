@@ -3,7 +3,6 @@ package external
 import (
 	"archive/tar"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/blobdir"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/lang"
@@ -65,7 +65,7 @@ func ArchivePackages(w io.Writer, base, dir string) (*plan.Packages, error) {
 	} else if err != nil {
 		return nil, invalid("%w", err)
 	}
-	return &plan.Packages{Dir: dir, Digest: "sha256:" + hex.EncodeToString(digest.Sum(nil)), Size: out.size}, nil
+	return &plan.Packages{Dir: dir, Digest: blobdir.Digest(digest), Size: out.size}, nil
 }
 
 func isDistribution(e fs.DirEntry) bool {

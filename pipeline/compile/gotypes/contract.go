@@ -19,7 +19,7 @@ import (
 func (w *Loader) LookupContract(v lang.Value) *graph.Schema {
 	pkgName, typeName, ok := strings.Cut(v.Text, ".")
 	if !ok || !graph.IsIdent(pkgName) || !graph.IsIdent(typeName) {
-		w.diags.Add(lang.CodeContract, v.Pos, v.Width(), "invalid contract name %q", v.Text).
+		w.diags.AddAt(lang.CodeContract, v, "invalid contract name %q", v.Text).
 			WithHint(`write "contracts.T", where T is a struct in ./contracts`)
 		return nil
 	}
@@ -55,7 +55,7 @@ func (w *Loader) contractPackage(pkgName, typeName string, v lang.Value) *goPack
 	}
 	pkg := w.load("contracts")
 	if pkg.types == nil || pkg.err != nil {
-		w.diags.Add(lang.CodeContract, v.At(0), len(v.Text), "contract %s: %v", v.Text, pkg.err).
+		w.diags.AddAtText(lang.CodeContract, v, "contract %s: %v", v.Text, pkg.err).
 			WithHint("create a contracts directory next to the .dsl file, and declare type %s struct in it", typeName)
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 )
 
@@ -73,9 +74,7 @@ type goRef struct {
 func (o origin) union(p origin) origin {
 	out := origin{slices.Clip(o.refs), o.unknown || p.unknown}
 	for _, r := range p.refs {
-		if !slices.Contains(out.refs, r) {
-			out.refs = append(out.refs, r)
-		}
+		out.refs = slicesx.AppendNew(out.refs, r)
 	}
 	return out
 }

@@ -8,13 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/gomod"
 	"github.com/runink/runink/pipeline/lang"
@@ -90,7 +89,7 @@ const reasonDoesNotCompile = "it does not compile"
 const readOnlySuffix = "disabled by -mod=readonly"
 
 // compilerError matches an error line from the Go compiler: file, line, column and message.
-var compilerError = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)^(\S.*\.go):(\d{1,9}):(\d{1,9}): (.*)$`) })
+var compilerError = lazyregexp.New(`(?m)^(\S.*\.go):(\d{1,9}):(\d{1,9}): (.*)$`)
 
 // missingReason explains why the go command returned no export data for a package. Compiler errors in that package
 // are added as diagnostics at their own positions.

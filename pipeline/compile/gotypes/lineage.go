@@ -3,6 +3,7 @@ package gotypes
 import (
 	"go/ast"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 )
@@ -42,10 +43,7 @@ func (w *Loader) TraceLineage(b *graph.Block) {
 		for _, r := range o.refs {
 			refs = append(refs, r.refs(b)...)
 		}
-		if b.FromFields == nil {
-			b.FromFields = map[string][]graph.Ref{}
-		}
-		b.FromFields[f.Name] = refs
+		mapsx.Set(&b.FromFields, f.Name, refs)
 	}
 }
 

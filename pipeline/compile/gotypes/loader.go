@@ -24,6 +24,7 @@ import (
 	"golang.org/x/tools/go/gcexportdata"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/gomod"
@@ -121,7 +122,7 @@ func (w *Loader) load(rel string) *goPackage {
 	if used := w.usedAt(rel); used != nil {
 		dir = used.Dir
 	}
-	if !isDir(dir) {
+	if !fsx.IsDir(dir) {
 		p.err = fmt.Errorf("directory ./%s not found", rel)
 		return p
 	}
@@ -160,11 +161,6 @@ func (w *Loader) load(rel string) *goPackage {
 	}
 	w.check(p)
 	return p
-}
-
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
 }
 
 func (w *Loader) check(p *goPackage) {

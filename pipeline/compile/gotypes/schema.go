@@ -5,11 +5,10 @@ import (
 	"errors"
 	"go/types"
 	"reflect"
-	"regexp"
 	"strings"
-	"sync"
 	"unicode"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/internal/types/text"
@@ -155,7 +154,7 @@ var contractRules = map[string]bool{
 	"len": false, "unique": false, "format": false,
 }
 
-var ruleNamePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z_]+(=|$)`) })
+var ruleNamePattern = lazyregexp.New(`^[a-z_]+(=|$)`)
 
 // splitRules splits a contract tag at its commas. A comma is part of the preceding rule if it is inside brackets, is
 // escaped with a backslash, or is not followed by a rule name, as in the layout "Mon, 02 Jan".
@@ -217,12 +216,12 @@ func (w *Loader) parseContractTag(s *graph.Schema, f *plan.Field, pos plan.Pos, 
 			tagError("invalid syntax for rule %s", name).WithHint("write rules in this form: required, min=0, max=9, pattern=^x$, enum=a|b, layout=2006-01-02")
 			continue
 		}
-		w.parseContractRule(s, f, pos, name, arg, tagError)
+		w.parseContractRule(f, name, arg, tagError)
 	}
 	checkMissingValueOptions(f, tagError)
 }
 
-func (w *Loader) parseContractRule(s *graph.Schema, f *plan.Field, pos plan.Pos, name, arg string, tagError func(string, ...any) *lang.Diagnostic) {
+func (w *Loader) parseContractRule(f *plan.Field, name, arg string, tagError func(string, ...any) *lang.Diagnostic) {
 	for _, r := range f.Rules {
 		if r.Name == name {
 			tagError("duplicate rule %s", name).WithHint("remove one of them")

@@ -75,12 +75,12 @@ func (w *Loader) ParseSetting(b *graph.Binding, a *lang.Arg, params *graph.Param
 		}
 		params.Check(w.diags, a.Value)
 		if _, err := rule.Value(typ, "", a.Value.Text); err != nil && !strings.Contains(a.Value.Text, "${") || a.Value.List != nil {
-			w.diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "%s of %s must be %s", a.Key, b.Step.Func, rule.Article(typ)).WithHint("write %s", rule.FormatHint(typ, ""))
+			w.diags.AddAt(lang.CodeValue, a.Value, "%s of %s must be %s", a.Key, b.Step.Func, rule.Article(typ)).WithHint("write %s", rule.FormatHint(typ, ""))
 		}
 		b.Step.Settings = append(b.Step.Settings, plan.Named{Name: f.Name(), Expr: a.Value.Text, Type: typ})
 		return
 	}
-	w.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "step %s has no key %q", b.Step.Func, a.Key).
+	w.diags.AddAtKey(lang.CodeKey, a, "step %s has no key %q", b.Step.Func, a.Key).
 		WithHint("%s", cmp.Or(lang.DidYouMean(a.Key, slices.Concat(names, StepKeys)), "a key must match an exported field that is a string, number, bool, duration or time"))
 }
 

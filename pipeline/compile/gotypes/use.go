@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/pipeline/lang"
 )
 
@@ -28,7 +29,7 @@ func (w *Loader) FindPackage(importPath string) (dir string, isInModule bool, _ 
 		return "", false, errors.New("there is no go.mod in the directory of the .dsl file or any parent")
 	}
 	if rest, ok := strings.CutPrefix(importPath, w.modPath+"/"); ok {
-		if dir := filepath.Join(w.modDir, rest); isDir(dir) && moduleOf(dir) == w.modDir {
+		if dir := filepath.Join(w.modDir, rest); fsx.IsDir(dir) && moduleOf(dir) == w.modDir {
 			return dir, true, nil
 		}
 	}
@@ -88,7 +89,7 @@ func (w *Loader) loadUsed(alias string, v lang.Value, code lang.Code) *goPackage
 	}
 	pkg := w.load(used.Shown)
 	if pkg.types == nil || pkg.err != nil {
-		w.diags.Add(code, v.At(0), len(v.Text), "%s: %v", v.Text, pkg.err).WithHint("declare it in a .go file in %s", used.Shown)
+		w.diags.AddAtText(code, v, "%s: %v", v.Text, pkg.err).WithHint("declare it in a .go file in %s", used.Shown)
 		return nil
 	}
 	return pkg
@@ -100,7 +101,7 @@ func (w *Loader) stepPackage(v lang.Value, builtins []string) (_ *goPackage, nam
 	if !isQualified {
 		pkg := w.load(".")
 		if pkg.types == nil || pkg.err != nil {
-			w.diags.Add(lang.CodeStep, v.At(0), len(v.Text), "%s is a Go step, but the directory of the .dsl file has no Go package", v.Text).
+			w.diags.AddAtText(lang.CodeStep, v, "%s is a Go step, but the directory of the .dsl file has no Go package", v.Text).
 				WithHint("define func %s in a .go file in that directory, or use a built-in step: %s", v.Text, strings.Join(builtins, ", "))
 			return nil, ""
 		}

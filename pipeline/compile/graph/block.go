@@ -200,6 +200,9 @@ type Span struct {
 // Width returns the width of the block's head, for diagnostics at b.Pos.
 func (b *Block) Width() int { return b.AST.Head.Width() }
 
+// Start implements lang.Spanned.
+func (b *Block) Start() plan.Pos { return b.Pos }
+
 // NewHelperStep returns a step that does part of b's work. The step is named b.Name + "." + suffix, and diagnostics
 // about it point to b. The caller must connect the step and add it to the graph.
 func (b *Block) NewHelperStep(suffix, prose string) *Block {

@@ -53,7 +53,7 @@ func (g *Graph) PortStep(b *Block, port string) *Block {
 
 // StreamingError reports, at the head of b, a violation of the rules for streaming pipelines.
 func (g *Graph) StreamingError(b *Block, format string, args ...any) *lang.Diagnostic {
-	return g.Diags.Add(lang.CodeStreaming, b.Pos, b.Width(), format, args...)
+	return g.Diags.AddAt(lang.CodeStreaming, b, format, args...)
 }
 
 // MergesBranches reports whether rows that derive from one source reach an input of a block along several edges.

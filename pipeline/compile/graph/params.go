@@ -114,13 +114,4 @@ func ParamAt(s string, i int) (name string, end int) {
 }
 
 // IsIdent reports whether s is an ASCII identifier.
-func IsIdent(s string) bool {
-	for i := range len(s) {
-		c := s[i]
-		letter := c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
-		if !letter && (i == 0 || c < '0' || c > '9') {
-			return false
-		}
-	}
-	return s != ""
-}
+func IsIdent(s string) bool { return plan.IsVariable(s) }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/infer"
@@ -30,9 +31,7 @@ func (b *Block) SampledShape(column string) string {
 // InputShape is like SampledShape, for a column of all inputs of b. Nested shapes are merged. Otherwise the first input
 // decides, except that a time of day needs all inputs.
 func (b *Block) InputShape(column string) string {
-	if b.inputShapes == nil {
-		b.inputShapes = map[string]string{}
-	}
+	mapsx.Init(&b.inputShapes)
 	if _, ok := b.inputShapes[column]; !ok {
 		b.inputShapes[column] = b.mergeInputShapes(column)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/infer"
@@ -206,7 +207,7 @@ func (o columnOrigins) recordScalarUses(e Expr) {
 		if n.Op != expr.OpCall || n.Path == nil && n.Name != "string" || n.Args[0].Op != expr.OpField || asJSON[n] {
 			return
 		}
-		keys := slices.DeleteFunc(slices.Clone(n.Path), isIndex)
+		keys := slicesx.Without(n.Path, isIndex)
 		isElement := len(n.Path) == 0 || isIndex(n.Path[len(n.Path)-1]) // a bare column may hold a single element, because an explode step may have unpacked its list
 		for _, a := range o[graph.Ref{Block: e.Stream, Field: n.Args[0].Name}] {
 			if a.Path == strings.Join(append([]string{a.Field.Name}, keys...), "/") && (a.Kind == infer.PlainValue || !isElement) {
@@ -241,7 +242,7 @@ func (o columnOrigins) recordExpressionUses(e Expr) {
 func (l *Linter) reportAmbiguousColumn(a *AmbiguousColumn) {
 	name := a.Field.Name
 	refuse := func(format string, args ...any) *lang.Diagnostic {
-		return l.Diags.Add(lang.CodeContract, a.Source.Pos, a.Source.Width(), "source %q: column %q "+format, append([]any{a.Source.Name, name}, args...)...)
+		return l.Diags.AddAt(lang.CodeContract, a.Source, "source %q: column %q "+format, append([]any{a.Source.Name, name}, args...)...)
 	}
 	warn := func(format string, args ...any) *lang.Diagnostic { return refuse(format, args...).Warn() }
 	const eachRowsShape = `; to read each row as it is written, add as_written=[%q] to @source`

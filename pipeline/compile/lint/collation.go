@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/compile/numeric"
 	"github.com/runink/runink/pipeline/expr"
@@ -267,7 +268,7 @@ func (c *comparisonCheck) node(n *expr.Node) []*trackedText {
 	case n.Op == expr.OpField && (n.Kind == expr.String || n.Kind == expr.JSON):
 		return c.column(name)
 	case isInequality(n):
-		c.use(ordering, slices.DeleteFunc(slices.Clone(texts), func(t *trackedText) bool { return t.doubt != nil }))
+		c.use(ordering, slicesx.Without(texts, func(t *trackedText) bool { return t.doubt != nil }))
 	case slices.Contains(orderingFunctions, name):
 		c.use(ordering, texts)
 	case n.Kind == expr.Bool && n.Op != expr.OpIsNull, slices.Contains(matchingOperations, name):

@@ -28,7 +28,7 @@ func (l *Linter) CheckIncrementalReads() {
 		if b.Connector == nil || b.Connector.Options["mode"] != "" {
 			hint = "write mode=append, or remove resume=true"
 		}
-		l.Diags.Add(lang.CodeValue, b.Pos, b.Width(), "source %q reads only new rows, but sink %q replaces the rows of earlier runs, even if nothing is new", sourceOf[b], b.Name).
+		l.Diags.AddAt(lang.CodeValue, b, "source %q reads only new rows, but sink %q replaces the rows of earlier runs, even if nothing is new", sourceOf[b], b.Name).
 			WithHint("%s", hint)
 	}
 }

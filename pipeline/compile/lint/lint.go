@@ -44,7 +44,7 @@ func (l *Linter) CheckExpr(e Expr, src string) {
 	}
 	if name := expr.UnquotedColumn(src, e.In.Fields); name != "" {
 		l.Diags.Add(lang.CodeField, e.Pos, e.Width, "%s is an expression here, but a column has the same name", name).
-			WithHint("write %s in backquotes to use the column, or change the spaces in the expression to evaluate it", "`"+strings.ReplaceAll(name, "`", "``")+"`")
+			WithHint("write %s in backquotes to use the column, or change the spaces in the expression to evaluate it", expr.QuoteColumn(name))
 	}
 	zoneReported := false
 	e.Node.Walk(func(n *expr.Node) {
@@ -99,7 +99,7 @@ func (l *Linter) WarnOfDateAsTime(v lang.Value, n *expr.Node, in *graph.Schema) 
 		return
 	}
 	if arg := n.Args[0]; arg.Op == expr.OpField && in.Field(arg.Name).IsDateOnly() || arg.Layout() == time.DateOnly {
-		l.Diags.Add(lang.CodeType, v.At(0), len(v.Text), "%s converts a date to a timestamp, which is written like 2024-01-01T00:00:00Z", n.Name).Warn().
+		l.Diags.AddAtText(lang.CodeType, v, "%s converts a date to a timestamp, which is written like 2024-01-01T00:00:00Z", n.Name).Warn().
 			WithHint("write date(%s) to get a date", v.Text)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/infer"
@@ -40,7 +41,7 @@ func (l *Linter) propagateSampledMember(b *graph.Block, to graph.Ref, n *expr.No
 		return
 	}
 	part := n.Args[0]
-	prefix, listPaths := strings.Join(slices.DeleteFunc(slices.Clone(part.Path), isIndex), "/")+"/", map[string]bool{}
+	prefix, listPaths := strings.Join(slicesx.Without(part.Path, isIndex), "/")+"/", map[string]bool{}
 	column := l.sampled[graph.Ref{Block: b.Inputs[0].Block.Name, Field: part.Args[0].Name}]
 	for path, hasText := range column.listPaths {
 		if subpath, ok := strings.CutPrefix(path+"/", prefix); ok && (subpath != "" || !isIndex(part.Path[len(part.Path)-1])) {
@@ -56,7 +57,7 @@ func (l *Linter) propagateSampledMember(b *graph.Block, to graph.Ref, n *expr.No
 // contains no lists.
 func (l *Linter) explodedSample(b *graph.Block, column sampledJSON) sampledJSON {
 	if name := b.Step.Fields[0]; column.noLists {
-		l.Diags.Add(lang.CodeType, b.Pos, b.Width(), "no sampled value of %q is a list, so step %q passes the values through unchanged", name, b.Name).Warn().
+		l.Diags.AddAt(lang.CodeType, b, "no sampled value of %q is a list, so step %q passes the values through unchanged", name, b.Name).Warn().
 			WithHint("derive values(%s) to get the values of an object, or json(%[1]s.NAME) to get a nested list; for XML, use lists= on @source to read an element as a list", name)
 	}
 	listPaths, keepsJSON := maps.Clone(column.listPaths), column.keepsJSON || b.Step.SQL

@@ -17,7 +17,7 @@ func (l *Linter) CheckStep(b *graph.Block) {
 		return
 	}
 	if a := b.AST.Head.Arg("name"); a != nil && mayDefineColumn(b, a.Value.Text) {
-		l.Diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "name= sets the step's name, but name=%s looks like the definition of a column", a.Value.Text).
+		l.Diags.AddAtKey(lang.CodeKey, a, "name= sets the step's name, but name=%s looks like the definition of a column", a.Value.Text).
 			WithHint("for a column, use backquotes: `name`=%s; otherwise give the step another name", a.Value.Text)
 	}
 	if b.Properties().Exprs != operator.ExprsCast {
@@ -25,7 +25,7 @@ func (l *Linter) CheckStep(b *graph.Block) {
 	}
 	for _, e := range b.Step.Exprs {
 		if zone := ForeignZone(b.InSchema.Field(e.Name)); zone != "" && b.OutSchema.Field(e.Name).IsDateOnly() {
-			l.Diags.Add(lang.CodeType, b.Pos, b.Width(), "the cast of %q to a date uses UTC, but the file's timestamps are in time zone %s", e.Name, zone).
+			l.Diags.AddAt(lang.CodeType, b, "the cast of %q to a date uses UTC, but the file's timestamps are in time zone %s", e.Name, zone).
 				WithHint("derive date(local(%s, '%s')) to use that time zone, or date(local(%[1]s, 'UTC')) to use UTC", expr.QuoteColumn(e.Name), zone)
 		}
 	}

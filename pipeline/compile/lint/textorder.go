@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
@@ -115,7 +116,7 @@ func (c *comparisonCheck) doubtsAboutMember(n *expr.Node) []*trackedText {
 
 // shapeOfMember returns what a schema or a sample shows about the result of a call of get, and otherwise JSON.
 func (c *comparisonCheck) shapeOfMember(get *expr.Node) plan.Shape {
-	unknown, text := plan.Shape{Field: plan.Field{Type: "json"}}, plan.Shape{Field: plan.Field{Type: "string"}}
+	unknown, text := plan.Shape{Type: "json"}, plan.Shape{Type: "string"}
 	if get.Args[0].PlanType() == "[]string" {
 		return text
 	}
@@ -179,10 +180,7 @@ func (c *comparisonCheck) checkDoubtfulOperands(n *expr.Node, operands [][]*trac
 }
 
 func firstDoubt(texts []*trackedText) *trackedText {
-	if i := slices.IndexFunc(texts, func(t *trackedText) bool { return t.doubt != nil }); i >= 0 {
-		return texts[i]
-	}
-	return nil
+	return slicesx.First(texts, func(t *trackedText) bool { return t.doubt != nil })
 }
 
 func isNumberInQuotes(n *expr.Node) bool {

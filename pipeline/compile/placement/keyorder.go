@@ -39,7 +39,7 @@ func CheckKeyOrder(g *graph.Graph, p *plan.Plan) {
 		if !b.IsStreaming() {
 			hint += "; alternatively, sort the rows after the parallel step"
 		}
-		g.Diags.Add(lang.CodePlacement, b.Pos, b.Width(), "%s depends on the order of rows with the same key, but @parallel changes that order", feature).
+		g.Diags.AddAt(lang.CodePlacement, b, "%s depends on the order of rows with the same key, but @parallel changes that order", feature).
 			Note("the @parallel is at %s", reorderer.ParallelPos()).WithHint("%s", hint)
 	}
 }

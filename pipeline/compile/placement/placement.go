@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 )
 
@@ -44,7 +45,7 @@ func (pl *placer) isolatedSecrets(b *graph.Block) []plan.Secret {
 	if pl.HasGoSteps {
 		return b.Secrets
 	}
-	return slices.DeleteFunc(slices.Clone(b.Secrets), func(x plan.Secret) bool { return x.Auth })
+	return slicesx.Without(b.Secrets, func(x plan.Secret) bool { return x.Auth })
 }
 
 type effectiveRequires plan.Requires

@@ -38,7 +38,7 @@ func (pl *placer) checkRowOrder() {
 			keyReorderer = b
 		}
 		if feature := orderDependence(b); inputReorderer != nil && feature != "" && (inputReorderer.Step.SpreadBy == nil || len(b.Step.Key) == 0) {
-			pl.Diags.Add(lang.CodePlacement, b.Pos, b.Width(), "%s depends on row order, but @parallel changes that order", feature).
+			pl.Diags.AddAt(lang.CodePlacement, b, "%s depends on row order, but @parallel changes that order", feature).
 				Note("the @parallel is at %s", inputReorderer.ParallelPos()).
 				WithHint("sort the rows before this step, or remove that @parallel")
 		}

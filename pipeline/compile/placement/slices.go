@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 )
 
@@ -20,7 +21,7 @@ func (pl *placer) makeSlices(group map[*graph.Block]*graph.Block) {
 		if !ok {
 			i = len(pl.slices)
 			index[g] = i
-			stepSecrets := slices.DeleteFunc(slices.Clone(b.Secrets), func(x plan.Secret) bool { return x.Auth })
+			stepSecrets := slicesx.Without(b.Secrets, func(x plan.Secret) bool { return x.Auth })
 			for n := range max(b.Copies, 1) {
 				pl.slices = append(pl.slices, plan.Slice{Requires: b.Requires, Affinity: b.Affinity, Secrets: slices.Clone(stepSecrets), Copies: b.Copies, Copy: n})
 			}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
@@ -124,9 +125,7 @@ func (a absences) rowOf(schema *graph.Schema, streams ...*graph.Stream) absentRo
 
 func withSides(all, more []side) []side {
 	for _, s := range more {
-		if !slices.Contains(all, s) {
-			all = append(all, s)
-		}
+		all = slicesx.AppendNew(all, s)
 	}
 	return all
 }

@@ -33,14 +33,14 @@ func routeFailures(g *graph.Graph) {
 				b.OnError = "" // nothing can fail, so no handling is needed
 			}
 			if attached != nil && !b.IsUnbound() && !b.IsQueryPart() && !queryCanReject(g, b) {
-				g.Diags.Add(lang.CodeFailure, attached.Pos, attached.Width(), "block %q never rejects rows, so this @dlq would always be empty", b.Name).Warn().
+				g.Diags.AddAt(lang.CodeFailure, attached, "block %q never rejects rows, so this @dlq would always be empty", b.Name).Warn().
 					WithHint("remove it")
 			}
 			continue
 		}
 		if b.OnError == "fail" || b.OnError == "skip" {
 			if attached != nil && !b.IsQueryPart() {
-				g.Diags.Add(lang.CodeFailure, attached.Pos, attached.Width(), "block %q cannot have both on_error=%s and a @dlq", b.Name, b.OnError).
+				g.Diags.AddAt(lang.CodeFailure, attached, "block %q cannot have both on_error=%s and a @dlq", b.Name, b.OnError).
 					WithHint("remove one of them")
 			}
 			continue
@@ -72,7 +72,7 @@ func removeUnreachableDLQs(g *graph.Graph, guarded bool) {
 			return false
 		}
 		if d.AttachedTo == nil && !guarded { // routeFailures has already warned about an attached @dlq
-			g.Diags.Add(lang.CodeFailure, d.Pos, d.Width(), "no rejected rows can reach this @dlq, so it is omitted from the plan").Warn().
+			g.Diags.AddAt(lang.CodeFailure, d, "no rejected rows can reach this @dlq, so it is omitted from the plan").Warn().
 				WithHint("remove it")
 		}
 		return true
@@ -107,7 +107,7 @@ func addFailureEdges(g *graph.Graph, b *graph.Block, failures []graph.Failure, a
 		b.OnError = "fail"
 		return
 	}
-	d := g.Diags.Add(lang.CodeFailure, b.Pos, b.Width(), "%s %q can reject rows (%s), but they have no destination", b.Kind, cmp.Or(b.Query, b).Name, strings.Join(unhandled, ", "))
+	d := g.Diags.AddAt(lang.CodeFailure, b, "%s %q can reject rows (%s), but they have no destination", b.Kind, cmp.Or(b.Query, b).Name, strings.Join(unhandled, ", "))
 	if explicit {
 		d.Note("the block has on_error=dlq, but no @dlq receives its rows")
 	}
@@ -160,7 +160,7 @@ func checkSinkColumnNames(g *graph.Graph, b *graph.Block) {
 	}
 	for _, x := range b.InSchema.Fields {
 		if !f.IsValidName(x.Name) {
-			g.Diags.Add(lang.CodeField, b.Pos, b.Width(), "format %s does not allow the column name %q", f.Name, x.Name).
+			g.Diags.AddAt(lang.CodeField, b, "format %s does not allow the column name %q", f.Name, x.Name).
 				WithHint("rename the column with a rename step, using only ASCII letters, digits and _")
 		}
 	}
@@ -177,7 +177,7 @@ func collectDLQs(g *graph.Graph) (catchAll *graph.Block, dlqByInput map[string]*
 		from := d.AST.Head.Arg("from")
 		if from == nil {
 			if catchAll != nil {
-				g.Diags.Add(lang.CodeFailure, d.Pos, d.Width(), "more than one @dlq has no from= and would receive all rejected rows").
+				g.Diags.AddAt(lang.CodeFailure, d, "more than one @dlq has no from= and would receive all rejected rows").
 					Note("the first one is at %s", catchAll.Pos).WithHint(`add from="…" to one of them`)
 				continue
 			}
@@ -215,11 +215,11 @@ func resolveDLQInput(g *graph.Graph, d *graph.Block, v lang.Value, dlqByInput ma
 		canReject = canReject || (part == b || part.Query == b) && part.HasPort(port)
 	}
 	if !canReject {
-		g.Diags.Add(lang.CodeFailure, v.At(0), len(v.Text), "%q never rejects rows", v.Text).WithHint("remove it from the @dlq")
+		g.Diags.AddAtText(lang.CodeFailure, v, "%q never rejects rows", v.Text).WithHint("remove it from the @dlq")
 		return
 	}
 	if old := dlqByInput[v.Text]; old != nil {
-		g.Diags.Add(lang.CodeFailure, v.At(0), len(v.Text), "more than one @dlq reads %q", v.Text).
+		g.Diags.AddAtText(lang.CodeFailure, v, "more than one @dlq reads %q", v.Text).
 			Note("the first one is at %s", old.Pos).WithHint("remove it from one of them")
 		return
 	}
@@ -238,9 +238,9 @@ func checkRejectedPortReachable(g *graph.Graph, b *graph.Block) {
 		if len(b.Failures) > 0 {
 			hint = `unmatched rows are in "` + b.Name + `.unmatched"`
 		}
-		g.Diags.Add(lang.CodeFailure, v.At(0), len(v.Text), "no row can reach %q", v.Text).WithHint("%s", hint)
+		g.Diags.AddAtText(lang.CodeFailure, v, "no row can reach %q", v.Text).WithHint("%s", hint)
 	case b.OnError == "fail" || b.OnError == "skip":
-		g.Diags.Add(lang.CodeFailure, v.At(0), len(v.Text), "block %q has on_error=%s, so no row can reach %q", b.Name, b.OnError, v.Text).
+		g.Diags.AddAtText(lang.CodeFailure, v, "block %q has on_error=%s, so no row can reach %q", b.Name, b.OnError, v.Text).
 			WithHint("remove on_error=")
 	}
 }

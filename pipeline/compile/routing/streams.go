@@ -42,7 +42,7 @@ func routeStreams(g *graph.Graph) {
 func checkAllRowsRead(g *graph.Graph, b *graph.Block) {
 	readers := b.Output.Readers
 	if len(readers) == 0 {
-		g.Diags.Add(lang.CodeRouting, b.Pos, b.Width(), "stream %q is never read", b.Name).
+		g.Diags.AddAt(lang.CodeRouting, b, "stream %q is never read", b.Name).
 			WithHint(`add a sink, such as @sink("file://out/%s.jsonl", from="%s"), or remove the block`, b.Name, b.Name)
 		return
 	}
@@ -63,7 +63,7 @@ func checkAllRowsRead(g *graph.Graph, b *graph.Block) {
 		return // only quality rules refer to the stream
 	}
 	last := readers[len(conditions)-1]
-	g.Diags.Add(lang.CodeRouting, last.WhenPos.Pos, last.WhenPos.Width(), "rows of stream %q that match no condition have no destination", b.Name).
+	g.Diags.AddAt(lang.CodeRouting, last.WhenPos, "rows of stream %q that match no condition have no destination", b.Name).
 		Note("the conditions of its readers are: %s", strings.Join(conditions, "; ")).
 		WithHint(`add a reader with when="otherwise"`)
 }

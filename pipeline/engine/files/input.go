@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -129,7 +130,7 @@ func (in *Input) ReportNotes(n FileNotes) {
 	if len(in.reported) >= maxNotes {
 		return
 	}
-	notes := slices.DeleteFunc(slices.Clone(n.Notes), func(note string) bool {
+	notes := slicesx.Without(n.Notes, func(note string) bool {
 		return slices.Contains(in.reported, note) || slices.Contains(in.ShownWarnings, note)
 	})
 	if len(notes) == 0 || in.Note == nil {

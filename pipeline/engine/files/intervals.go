@@ -1,10 +1,9 @@
 package files
 
 import (
-	"regexp"
 	"slices"
-	"sync"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr/stored"
@@ -37,7 +36,7 @@ func (e *intervalEncoder) Encode(dst []byte, b *vector.Batch, reject func(int, e
 	return e.Encoder.Encode(dst, out, reject)
 }
 
-var fullInterval = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^P-?[0-9]+M-?[0-9]+DT[-.0-9]+S$`) })
+var fullInterval = lazyregexp.New(`^P-?[0-9]+M-?[0-9]+DT[-.0-9]+S$`)
 
 // respell keeps a text that does not parse. It also keeps one whose intervals are full, because they may have nanoseconds.
 func respell(t types.Type, text string) string {

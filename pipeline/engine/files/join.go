@@ -4,8 +4,9 @@ import (
 	"archive/tar"
 	"context"
 	"io"
-	"maps"
 	"slices"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // PartStore stores parts without a copy on the local disk.
@@ -84,8 +85,8 @@ func (j *joiner) appendTo(name string, data []byte) error {
 }
 
 func (j *joiner) end() error {
-	for _, name := range slices.Sorted(maps.Keys(j.indexes)) {
-		footer, err := j.FileFooter(j.indexes[name])
+	for name, index := range mapsx.Sorted(j.indexes) {
+		footer, err := j.FileFooter(index)
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/runink/runink/internal/data/deadletter"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // DelimitedTable is a text file whose records have positional fields.
@@ -35,9 +36,7 @@ func searchLayouts(all []FileLayout, offset int64) (at int, found bool) {
 func (l *LayoutTable) Add(source string, f FileLayout) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.bySource == nil {
-		l.bySource = map[string][]FileLayout{}
-	}
+	mapsx.Init(&l.bySource)
 	if at, found := searchLayouts(l.bySource[source], f.Base); found {
 		l.bySource[source][at] = f // the previous file was empty
 	} else {

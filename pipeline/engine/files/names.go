@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"sync"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // NameTable maps the row offsets of multi-file sources to files and offsets within them.
@@ -28,9 +30,7 @@ func (f *NameTable) add(source string, base int64, split Split) {
 func (f *NameTable) insert(source string, file startedSplit, last bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.bySource == nil {
-		f.bySource = map[string][]startedSplit{}
-	}
+	mapsx.Init(&f.bySource)
 	switch at, found := f.search(source, file.base); {
 	case last:
 		f.bySource[source] = append(f.bySource[source][:at], file)

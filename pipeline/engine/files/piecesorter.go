@@ -210,10 +210,7 @@ func (f *runFile) write(produce func(pieceFunc) error) error {
 	flush := func() error {
 		n, err := f.file.WriteAt(buf, f.size)
 		f.size, buf = f.size+int64(n), buf[:0]
-		if err != nil {
-			return errs.Wrap(opSort, err)
-		}
-		return nil
+		return errs.Wrap(opSort, err)
 	}
 	err := produce(func(name, records []byte) error {
 		if len(buf) >= runBufferSize {

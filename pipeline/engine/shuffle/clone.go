@@ -88,7 +88,7 @@ func (s *Store) cloneNext(r *Reader, id ID) error {
 func (r *Reader) nextOf(id ID) (Block, error) {
 	block, err := r.nextStored()
 	if errors.Is(err, io.EOF) || err == nil && block.ID != id {
-		err = &LostError{Ref: Ref{ID: id}, Err: errs.E(errs.Corrupt, "", "its blocks do not match the list of their partitions")}
+		err = &LostError{ID: id, Err: errs.E(errs.Corrupt, "", "its blocks do not match the list of their partitions")}
 	}
 	return block, err
 }

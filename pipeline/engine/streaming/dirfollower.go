@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/format"
 )
@@ -55,7 +56,7 @@ const staleListings = 4
 const maxHoldTime = time.Minute
 
 func newDirFollower(f *streamSource, source *files.FileSource) *dirFollower {
-	return &dirFollower{fileFollower: fileFollower{streamSource: f}, source: source, position: dirPosition{}, namesWithUnreadRows: map[string]bool{}, listings: make(chan []dirFile, 1)}
+	return &dirFollower{streamSource: f, source: source, position: dirPosition{}, namesWithUnreadRows: map[string]bool{}, listings: make(chan []dirFile, 1)}
 }
 
 func (w *dirFollower) snapshot() { w.syncPosition(&w.position) }
@@ -81,9 +82,7 @@ func (w *dirFollower) listen(ctx context.Context) error {
 		}
 		w.listings <- files
 		w.s.wakeUp()
-		select {
-		case <-time.After(max(min(w.s.pacer.interval, 250*time.Millisecond), 10*time.Since(began))):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, max(min(w.s.pacer.interval, 250*time.Millisecond), 10*time.Since(began))) != nil {
 			return nil
 		}
 	}

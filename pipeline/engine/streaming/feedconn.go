@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector/wire"
 )
 
@@ -175,7 +176,7 @@ func (c *feedConn) enqueue(ctx context.Context, p feedChunk, data []byte) error 
 	for i, f := range c.members {
 		f.queued.Add(chunks[i].rows)
 		if p.Splits != nil {
-			chunks[i].Splits = new(slices.DeleteFunc(slices.Clone(*p.Splits), f.isForeign))
+			chunks[i].Splits = new(slicesx.Without(*p.Splits, f.isForeign))
 		}
 	}
 	select {

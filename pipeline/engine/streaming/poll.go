@@ -43,7 +43,7 @@ type pollPosition struct {
 }
 
 func newPollFollower(f *streamSource) *pollFollower {
-	return &pollFollower{fileFollower: fileFollower{streamSource: f}, listings: make(chan connector.Listing, 1), retry: f.newRetrier()}
+	return &pollFollower{streamSource: f, listings: make(chan connector.Listing, 1), retry: f.newRetrier()}
 }
 
 func (p *pollFollower) snapshot() {

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/trust/seal"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/operator"
@@ -238,7 +239,7 @@ func (p *Publisher) refusal(d *Delivery, rows []connector.Refused) *files.Refusa
 // file, it returns the stored part without copying it.
 func (p *Publisher) assembleParts(ctx context.Context, parts []checkpoint.Part) (rows files.PartFile, err error) {
 	// An empty part may lack the types that a format takes from the values.
-	if filled := slices.DeleteFunc(slices.Clone(parts), func(x checkpoint.Part) bool { return x.Rows == 0 }); len(filled) > 0 {
+	if filled := slicesx.Without(parts, func(x checkpoint.Part) bool { return x.Rows == 0 }); len(filled) > 0 {
 		parts = filled
 	}
 	rows.Header = parts[0].Header

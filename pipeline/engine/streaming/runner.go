@@ -11,6 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/wake"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/planner"
 	"github.com/runink/runink/pipeline/spill"
@@ -72,10 +73,7 @@ type Runner struct {
 const maxRoundTime = 50 * time.Millisecond
 
 func (s *Runner) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wake.Up(s.wake)
 }
 
 // spawn runs f in a background goroutine. If f returns an error, the slice fails.

@@ -145,7 +145,7 @@ func (s *Runner) writeSegment(ctx context.Context) ([]blobFile, error) {
 	}
 	for _, b := range s.steps {
 		k := b.keyed
-		head := sectionHeader{Head: state.Head{Block: b.Name, Shape: s.shapes[b.Name], Forms: k.Schemas}, Clock: &k.Clock, RightReady: k.RightReady, Fields: k.Fields}
+		head := sectionHeader{Block: b.Name, Shape: s.shapes[b.Name], Forms: k.Schemas, Clock: &k.Clock, RightReady: k.RightReady, Fields: k.Fields}
 		err = errors.Join(err, state.WriteSection(w, head, k.Store(), full))
 	}
 	err = errors.Join(err, w.Flush(), closeBlobs(s.segments[keep:]))
@@ -158,7 +158,7 @@ func (s *Runner) writeSegment(ctx context.Context) ([]blobFile, error) {
 }
 
 func (f *streamSource) writeSection(w *bufio.Writer, full bool) error {
-	head := sectionHeader{Head: state.Head{Block: f.b.Name, Shape: f.s.shapes[f.b.Name]}, Splits: f.splits, Feed: f.feedName}
+	head := sectionHeader{Block: f.b.Name, Shape: f.s.shapes[f.b.Name], Splits: f.splits, Feed: f.feedName}
 	if f.rows == nil {
 		return state.WriteSection(w, head, nil, full)
 	}

@@ -112,7 +112,7 @@ func (f *streamSource) nextChunk(ctx context.Context) (Chunk, error) {
 
 func (f *streamSource) split(name string) *Split {
 	if f.splits[name] == nil {
-		f.splits[name] = &Split{watermark: watermark{Time: operator.NoTime}}
+		f.splits[name] = &Split{Time: operator.NoTime}
 	}
 	f.splits[name].name = name
 	return f.splits[name]

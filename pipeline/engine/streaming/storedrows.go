@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/state/rowstore"
@@ -92,10 +93,7 @@ func (f *feedFollower) assignRows(splits []string) error {
 		return nil
 	}
 	f.rows.hasForeignRows = false
-	stored := make([]string, len(splits))
-	for i, split := range splits {
-		stored[i] = f.storedName(split)
-	}
+	stored := slicesx.Map(splits, f.storedName)
 	return f.rows.Retain(stored)
 }
 

@@ -4,11 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/types"
 )
 
@@ -19,7 +18,7 @@ type PathStep struct {
 	isEither bool // the value decides, as in a JSON pointer
 }
 
-var pathStep = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(?:\.([^.\["*]+)|\."([^"\\]*)"|\[#?(-?\d{1,9})\])`) })
+var pathStep = lazyregexp.New(`^(?:\.([^.\["*]+)|\."([^"\\]*)"|\[#?(-?\d{1,9})\])`)
 
 // ParseJSONPath parses a path such as $.items[0].name, a pointer of RFC 6901 such as /items/0, or else a single key.
 func ParseJSONPath(text string) (path []PathStep, _ error) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 )
 
@@ -64,7 +65,7 @@ func addLists(t table) {
 func isNull(v types.Value) bool { return v == nil }
 
 func withoutNulls(list []types.Value) []types.Value {
-	return slices.DeleteFunc(slices.Clone(list), isNull)
+	return slicesx.Without(list, isNull)
 }
 
 // slice counts from 1, or back from -1, and includes both ends.
@@ -153,7 +154,7 @@ func removeElements(a *Args) (types.Value, error) {
 	if a.Values[0] == nil {
 		return nil, nil
 	}
-	return slices.DeleteFunc(slices.Clone(a.list(0)), a.equalsSecond), nil
+	return slicesx.Without(a.list(0), a.equalsSecond), nil
 }
 
 func repeat[T any](items []T, count int64) ([]T, error) {

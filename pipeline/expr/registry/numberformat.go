@@ -4,18 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"math/big"
-	"regexp"
 	"strings"
-	"sync"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/internal/types"
 )
 
 // numberPattern matches the common templates of PostgreSQL's to_char for numbers (section 9.8 of its manual). Its groups are
 // FM, a prefix, a leading sign, the whole digits, the point with the fraction, a trailing sign and a suffix.
-var numberPattern = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(FM)?([$€£ ]*)(S?)((?:[09][09,G]*)?)([.D][09]*)?(S|MI)?([%$€£ ]*)$`)
-})
+var numberPattern = lazyregexp.New(`^(FM)?([$€£ ]*)(S?)((?:[09][09,G]*)?)([.D][09]*)?(S|MI)?([%$€£ ]*)$`)
 
 func formatNumber(a *Args) (types.Value, error) {
 	m := numberPattern().FindStringSubmatch(strings.ToUpper(a.text(1)))

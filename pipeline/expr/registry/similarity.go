@@ -2,7 +2,8 @@ package registry
 
 import (
 	"errors"
-	"slices"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // These functions compare bytes, as DuckDB's do.
@@ -31,7 +32,7 @@ func jaccard(a, b string) (float64, error) {
 		return 0, errors.New("the texts must not be empty")
 	}
 	distinctBytes := func(s string) float64 {
-		return float64(len(slices.Compact(slices.Sorted(slices.Values([]byte(s))))))
+		return float64(len(slicesx.Distinct([]byte(s))))
 	}
 	union := distinctBytes(a + b)
 	return (distinctBytes(a) + distinctBytes(b) - union) / union, nil

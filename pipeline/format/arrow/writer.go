@@ -73,9 +73,6 @@ func (f Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, e
 
 // writeError wraps an error from the output file and preserves its kind.
 func writeError(err error) error {
-	if err == nil {
-		return nil
-	}
 	return errs.Wrap("write Arrow file", err)
 }
 

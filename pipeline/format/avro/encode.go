@@ -14,6 +14,7 @@ import (
 
 	"github.com/hamba/avro/v2"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types/rawjson"
 	values "github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/format/columns"
@@ -279,7 +280,7 @@ func fixedEncoder(t *avro.FixedSchema) encodeFunc {
 		}
 		b := unhex(s)
 		if l == avro.UUID && len(s) == 36 {
-			b, _ = hex.DecodeString(string(slices.DeleteFunc(slices.Clone(s), func(c byte) bool { return c == '-' })))
+			b, _ = hex.DecodeString(string(slicesx.Without(s, func(c byte) bool { return c == '-' })))
 		}
 		if len(b) != t.Size() {
 			return dst, fmt.Errorf("%q does not encode exactly %d bytes", s, t.Size())

@@ -89,7 +89,7 @@ func storable(s plan.Shape) plan.Shape {
 	s.Of = slices.Clone(s.Of)
 	for i, part := range s.Of {
 		if s.Type == plan.Struct && !isValidName(part.Name) {
-			return plan.Shape{Field: plan.Field{Name: s.Name, Type: "json"}}
+			return plan.Shape{Name: s.Name, Type: "json"}
 		}
 		s.Of[i] = storable(part)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 )
 
@@ -19,7 +20,7 @@ const (
 // ListsWithNulls returns the names of the list columns that have a null or non-finite element in the first rows. A
 // list in a contract does not allow such elements.
 func ListsWithNulls(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64) (names []string) {
-	lists := slices.DeleteFunc(slices.Clone(fields), func(f plan.Field) bool { return FormOf(f.Type).Family != "list" })
+	lists := slicesx.Without(fields, func(f plan.Field) bool { return FormOf(f.Type).Family != "list" })
 	if len(lists) == 0 {
 		return nil
 	}
@@ -39,5 +40,5 @@ func ListsWithNulls(c format.Columnar, fields []plan.Field, in io.ReaderAt, size
 			}
 		}
 	})
-	return slices.Compact(slices.Sorted(slices.Values(names)))
+	return slicesx.Distinct(names)
 }

@@ -73,7 +73,7 @@ func ShapedKind(typ string, members ...plan.Shape) Kind {
 }
 
 func (k Kind) withShape(typ string, members ...plan.Shape) Kind {
-	k.Form, k.Stored = FormOf(k.Type), plan.Shape{Field: plan.Field{Type: typ}, Of: members}.StoredAs(k.Type)
+	k.Form, k.Stored = FormOf(k.Type), plan.Shape{Type: typ, Of: members}.StoredAs(k.Type)
 	return k
 }
 

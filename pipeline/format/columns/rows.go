@@ -12,6 +12,7 @@ import (
 	"unsafe"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/internal/types/text"
 	"github.com/runink/runink/pipeline/vector"
@@ -151,9 +152,7 @@ func (p *Rows) reject(row int, r sdk.Reject) {
 	if old, ok := p.rejects[row]; ok && (old.Kind == sdk.KindDecode || r.Kind != sdk.KindDecode) {
 		return
 	}
-	if p.rejects == nil {
-		p.rejects = map[int]sdk.Reject{}
-	}
+	mapsx.Init(&p.rejects)
 	r.Origin.Offset = p.FirstRow + int64(row-p.From)
 	p.rejects[row] = r
 }

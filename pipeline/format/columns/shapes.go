@@ -2,11 +2,11 @@ package columns
 
 import (
 	"io"
-	"maps"
-	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 )
 
@@ -32,10 +32,10 @@ func LostShape(f, written *plan.Field, sink plan.TableOptions) string {
 
 // OmittedShapes returns the keys and values of the metadata for the columns that are only in directory names.
 func OmittedShapes(written []plan.Field, sink plan.TableOptions) (keys, shapes []string) {
-	for _, name := range slices.Sorted(maps.Keys(sink.Types)) {
+	for name, typ := range mapsx.Sorted(sink.Types) {
 		if plan.FieldIndex(written, name) < 0 {
 			keys = append(keys, ShapeKey+name)
-			shapes = append(shapes, sink.Types[name])
+			shapes = append(shapes, typ)
 		}
 	}
 	return keys, shapes
@@ -43,7 +43,7 @@ func OmittedShapes(written []plan.Field, sink plan.TableOptions) (keys, shapes [
 
 // SpanShapes stands in for the LostShapes of a file of release 0.4, which wrote durations and intervals as plain text.
 func SpanShapes(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64, sampleRows int) map[string]string {
-	texts := slices.DeleteFunc(slices.Clone(fields), func(f plan.Field) bool { return f.Type != "string" || f.Stored != "" })
+	texts := slicesx.Without(fields, func(f plan.Field) bool { return f.Type != "string" || f.Stored != "" })
 	if len(texts) == 0 {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 )
 
@@ -27,7 +28,7 @@ func DetectHeader(records [][]string, afterBlank []bool) (index int, isRecord bo
 	}
 	// If the chosen header is the last row and has only one value, it is not a header. The rows above it are then
 	// not a title either, so use the first row.
-	if index == len(records)-1 && !s.isRecord(index) && len(slices.DeleteFunc(slices.Clone(records[index]), func(v string) bool { return v == "" })) == 1 {
+	if index == len(records)-1 && !s.isRecord(index) && len(slicesx.Without(records[index], func(v string) bool { return v == "" })) == 1 {
 		index = 0
 	}
 	return index, s.isRecord(index), s.headerDoubt(index)
@@ -55,7 +56,7 @@ func (s *sample) followsPreamble(firstCandidate, index int) bool {
 	if countFilled(header) < s.width || slices.ContainsFunc(header, func(name string) bool {
 		return kindOf(name) != isText || isCommonNullMarker(name) || strings.HasSuffix(name, ":")
 	}) ||
-		len(slices.Compact(slices.Sorted(slices.Values(header)))) < s.width {
+		len(slicesx.Distinct(header)) < s.width {
 		return false
 	}
 	labelled := !slices.ContainsFunc(above, func(r []string) bool { return !strings.HasSuffix(r[0], ":") })

@@ -60,7 +60,7 @@ func DetectColumns(head format.Head, opts plan.ReadOptions) (c Columns, err erro
 	if isJSON(head.Data) {
 		return c, errJSON()
 	}
-	t := &Table{Source: format.Source{ReadOptions: opts}}
+	t := &Table{ReadOptions: opts}
 	seps, from := separators, 0
 	if opts.SourceFormat != "" { // the input was converted from another format
 		seps = ","

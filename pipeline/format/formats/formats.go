@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/arrow"
 	"github.com/runink/runink/pipeline/format/arrows"
@@ -88,10 +89,7 @@ func MagicSize() int {
 }
 
 func find(match func(*format.Def) bool) *format.Def {
-	if i := slices.IndexFunc(All, match); i >= 0 {
-		return All[i]
-	}
-	return nil
+	return slicesx.First(All, match)
 }
 
 // Names returns the names of all formats.

@@ -48,11 +48,13 @@ func decode(data []byte) *sdk.Batch[rec] {
 					seen |= 1
 				}
 			case "i":
-				jsonl.Int(sc, &row.I, 64)
+				sc.Int64(&row.I, 64)
 			case "u":
-				jsonl.Uint(sc, &row.U, 8)
+				if u := uint64(0); sc.Uint64(&u, 8) {
+					row.U = uint8(u)
+				}
 			case "f":
-				jsonl.Float(sc, &row.F, 64)
+				sc.Float64(&row.F, 64)
 			case "b":
 				sc.Bool(&row.B)
 			case "t":

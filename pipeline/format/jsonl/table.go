@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
 	"github.com/runink/runink/pipeline/format"
@@ -166,10 +167,7 @@ func (s *Scanner) Alias() bool {
 		s.t.text.LateNotes.Add(s.t.IgnoredColumnNote(string(s.key)))
 	}
 	if len(s.unmatched) < maxCachedKeys {
-		if s.unmatchedIndex == nil {
-			s.unmatchedIndex = map[string]int{}
-		}
-		s.unmatchedIndex[string(s.key)] = len(s.unmatched)
+		mapsx.Set(&s.unmatchedIndex, string(s.key), len(s.unmatched))
 		s.unmatched = append(s.unmatched, unmatchedKey{string(s.key), column})
 		s.nextUnmatched = len(s.unmatched)
 	}

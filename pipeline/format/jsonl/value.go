@@ -205,36 +205,6 @@ func (s *Scanner) badNumber(b []byte, err error) {
 	s.failField(fmt.Errorf("%s: %w", b, err))
 }
 
-// Int reads an integer into any signed type.
-func Int[T ~int | ~int8 | ~int16 | ~int32 | ~int64](s *Scanner, v *T, bits int) bool {
-	var n int64
-	if !s.Int64(&n, bits) {
-		return false
-	}
-	*v = T(n)
-	return true
-}
-
-// Uint reads an integer into any unsigned type.
-func Uint[T ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64](s *Scanner, v *T, bits int) bool {
-	var n uint64
-	if !s.Uint64(&n, bits) {
-		return false
-	}
-	*v = T(n)
-	return true
-}
-
-// Float reads a number into any float type.
-func Float[T ~float32 | ~float64](s *Scanner, v *T, bits int) bool {
-	var n float64
-	if !s.Float64(&n, bits) {
-		return false
-	}
-	*v = T(n)
-	return true
-}
-
 // Decimal reads a number as an integer in units of 10^-scale.
 func Decimal[T ~int64](s *Scanner, v *T, scale int) bool {
 	b, ok := s.numeric()

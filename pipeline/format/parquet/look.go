@@ -13,6 +13,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -87,7 +88,7 @@ func (Format) Inspect(in io.ReaderAt, size int64, rows int) (*format.Table, erro
 
 // possibleSpans returns the fields for which some maximum is a duration or an interval, so that the others need not be read.
 func possibleSpans(f *metadata, fields []plan.Field) []plan.Field {
-	return slices.DeleteFunc(slices.Clone(fields), func(field plan.Field) bool {
+	return slicesx.Without(fields, func(field plan.Field) bool {
 		c := f.root.Column(field.Name)
 		return !c.Leaf() || !slices.ContainsFunc(f.groups, func(g groupMetadata) bool { return format.IsSpanText(g.chunks[c.Index()].maximum) })
 	})

@@ -13,6 +13,7 @@ import (
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/pipeline/vector"
@@ -153,10 +154,7 @@ func (m *metadata) decodeKeyValue(r *compactReader) {
 		m.arrowSchema = pair[1]
 	}
 	if column, ok := strings.CutPrefix(string(pair[0]), columns.ShapeKey); ok {
-		if m.shapes == nil {
-			m.shapes = map[string]string{}
-		}
-		m.shapes[column] = string(pair[1])
+		mapsx.Set(&m.shapes, column, string(pair[1]))
 	}
 	m.spark.set(string(pair[0]), pair[1])
 }

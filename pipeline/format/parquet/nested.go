@@ -43,7 +43,7 @@ func (r *reader) newAssembler(c *column, meta []chunkMetadata) *nestedAssembler 
 		l := &c.kind.shape.leaves[i]
 		m := &meta[l.Index()]
 		n.leaves = append(n.leaves, &cursor{
-			chunk:       chunk{kind: &l.kind, typ: l.Type(), pages: r.storage.newPageReader(m, int(m.values))},
+			kind: &l.kind, typ: l.Type(), pages: r.storage.newPageReader(m, int(m.values)),
 			maxRepLevel: l.MaxRepetitionLevel(), maxDefLevel: l.MaxDefinitionLevel(),
 		})
 	}

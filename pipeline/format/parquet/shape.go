@@ -69,7 +69,7 @@ func (s *shapeBuilder) planShape(b *readNode) plan.Shape {
 	if b.kind == valueNode {
 		return s.leaves[b.from].kind.Shape(b.name)
 	}
-	out := plan.Shape{Field: plan.Field{Name: b.name, Type: b.kind.planType()}}
+	out := plan.Shape{Name: b.name, Type: b.kind.planType()}
 	for _, p := range b.children {
 		out.Of = append(out.Of, s.planShape(p))
 	}

@@ -31,7 +31,7 @@ type shreddedColumn struct {
 func (s *shredder) reset(f *field) {
 	s.field, s.shredded, s.members, s.err = f, resize(s.shredded, len(f.leaves)), s.members[:0], nil
 	for i, c := range s.shredded {
-		s.shredded[i] = shreddedColumn{columnBytes: columnBytes{fixed: c.fixed[:0], extra: c.extra[:0]}, defLevels: c.defLevels[:0], repLevels: c.repLevels[:0]}
+		s.shredded[i] = shreddedColumn{fixed: c.fixed[:0], extra: c.extra[:0], defLevels: c.defLevels[:0], repLevels: c.repLevels[:0]}
 	}
 }
 

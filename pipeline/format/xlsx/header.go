@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/csv"
 )
@@ -124,8 +125,8 @@ func (h *sheetStart) hasLabelsBelow(m plan.Range) bool {
 }
 
 func hasDuplicates(names []string) bool {
-	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" })
-	return len(slices.Compact(slices.Sorted(slices.Values(names)))) < len(names)
+	names = slicesx.Without(names, func(name string) bool { return name == "" })
+	return len(slicesx.Distinct(names)) < len(names)
 }
 
 // bestHeaderFor returns the candidate header that matches the most source columns. If several rows could be the
@@ -149,7 +150,7 @@ func (h *sheetStart) bestHeaderFor(wanted []plan.Field) header {
 				present[plan.NormalizeName(positionalName(column))] = true
 			}
 		}
-		if n := len(slices.DeleteFunc(slices.Clone(wanted), func(f plan.Field) bool { return !present[plan.NormalizeName(f.Name)] })); n > bestMatches {
+		if n := len(slicesx.Filter(wanted, func(f plan.Field) bool { return present[plan.NormalizeName(f.Name)] })); n > bestMatches {
 			best, bestMatches = i, n
 		}
 	}

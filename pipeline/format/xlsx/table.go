@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/plaintext"
 )
@@ -163,7 +164,7 @@ func (t *table) repeatsHeader(r row) bool {
 	if !slices.ContainsFunc(t.header, func(names []string) bool { return slices.EqualFunc(r.values, names, matches) }) {
 		return false
 	}
-	filled := slices.DeleteFunc(slices.Clone(r.values), value.isBlank)
+	filled := slicesx.Without(r.values, value.isBlank)
 	return len(filled) > 1 && slices.ContainsFunc(filled, func(v value) bool { return v.kind == kindLabel })
 }
 

@@ -13,6 +13,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/unpack"
 	"github.com/runink/runink/pipeline/format/xmlrows"
@@ -108,10 +109,7 @@ func attribute(e xml.StartElement, name string) string {
 }
 
 func (b *workbook) find(part string) *zip.File {
-	if i := slices.IndexFunc(b.zip.File, func(f *zip.File) bool { return strings.EqualFold(f.Name, part) }); i >= 0 {
-		return b.zip.File[i]
-	}
-	return nil
+	return slicesx.First(b.zip.File, func(f *zip.File) bool { return strings.EqualFold(f.Name, part) })
 }
 
 func (b *workbook) open(part string) (*xmlrows.Tokens, error) {

@@ -51,7 +51,7 @@ func Convert(t *plaintext.Text, in plaintext.File, opts *plan.ReadOptions) (io.R
 	if opts.Sheet == "" && len(otherSheets) > 0 {
 		t.Note("reading sheet %q and not %s; set sheet= on @source to read another", s.name, format.Quote(otherSheets))
 	}
-	c := &converter{usedNames: nameSet{}, table: table{rowReader: rowReader{book: b, sheet: s.name}, text: t, options: &opts.TableOptions, reported: map[string]bool{}}}
+	c := &converter{usedNames: nameSet{}, book: b, sheet: s.name, text: t, options: &opts.TableOptions, reported: map[string]bool{}}
 	c.onRepeatedHeader, c.onBlankMerge = c.recordLabels, c.doubtMerge
 	c.decimal, c.thousands = opts.Decimal, opts.Thousands
 	c.merges.mode, c.merges.readRange = opts.Merged, opts.Range

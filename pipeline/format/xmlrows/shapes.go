@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // maxObserved limits the number of tracked paths, because some documents use data values as element names.
@@ -52,9 +54,7 @@ func (o *observer) addTo(shape *pathShape, e *element) {
 			if o.paths++; o.paths > maxObserved {
 				continue
 			}
-			if shape.index == nil {
-				shape.index = map[partKey]*pathShape{}
-			}
+			mapsx.Init(&shape.index)
 			child = &pathShape{name: key.name, attribute: key.attribute}
 			shape.index[key], shape.parts = child, append(shape.parts, child)
 		}
@@ -78,10 +78,7 @@ func (p *pathShape) collect(s *plan.XMLShapes, path string, prefixes map[string]
 		name := part.name.Local
 		if owner := p.ownerOfName(part, prefixes); owner != part {
 			name = cmp.Or(prefixes[part.name.Space], "ns"+strconv.Itoa(i+1)) + ":" + name
-			if s.Names == nil {
-				s.Names = map[string]string{}
-			}
-			s.Names[nameKey(path, part.name.Local, part.name.Space)] = name
+			mapsx.Set(&s.Names, nameKey(path, part.name.Local, part.name.Space), name)
 		}
 		childPath := pathOf(path, name)
 		if part.repeats {
@@ -118,7 +115,7 @@ func nameKey(parent, name, space string) string { return pathOf(parent, name) + 
 // MergeShapes merges the shapes of two documents. Either argument may be nil. It returns nil if the result is empty.
 func MergeShapes(a, b *plan.XMLShapes) *plan.XMLShapes {
 	a, b = cmp.Or(a, &plan.XMLShapes{}), cmp.Or(b, &plan.XMLShapes{})
-	union := func(x, y []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(x, y)))) }
+	union := func(x, y []string) []string { return slicesx.Distinct(x, y) }
 	s := &plan.XMLShapes{Lists: union(a.Lists, b.Lists), Objects: union(a.Objects, b.Objects), Mixed: union(a.Mixed, b.Mixed)}
 	s.SingleValues, s.PlainValues = union(a.SingleValues, b.SingleValues), union(a.PlainValues, b.PlainValues)
 	if len(a.Names)+len(b.Names) > 0 {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/wake"
 	"github.com/runink/runink/pipeline/llm"
 )
 
@@ -130,10 +131,7 @@ func (l *limiter) release(p permit, signal capacitySignal, h http.Header, pause 
 	case signalOverloaded:
 		l.shrink(l.limit / 2)
 	}
-	select {
-	case l.changed <- struct{}{}:
-	default:
-	}
+	wake.Up(l.changed)
 }
 
 func (l *limiter) grow() {

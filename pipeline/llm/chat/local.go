@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/llmhost"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/pipeline/llm"
 )
 
@@ -128,9 +129,7 @@ func (l *localHost) holdAllowance(c llmhost.Claim) (llmhost.Grant, error) {
 			return llmhost.Grant{}, errs.E(errs.Corrupt, "read "+file, "%w", err).WithHint("remove the file, which resets the budget for the current period")
 		}
 	}
-	if l.allowances == nil {
-		l.allowances = map[string]llmhost.Allowance{}
-	}
+	mapsx.Init(&l.allowances)
 	a := l.allowances[c.Block]
 	g := a.Hold(time.Now(), l.attempt, c)
 	l.allowances[c.Block] = a

@@ -7,15 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/llmhost"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // recording is a single-file cache that is meant to be checked in to Git. It holds one entry per line, sorted by
@@ -73,8 +72,8 @@ func (r *recording) close() error {
 		return nil
 	}
 	var text bytes.Buffer
-	for _, key := range slices.Sorted(maps.Keys(r.values)) {
-		if err := json.NewEncoder(&text).Encode(llmhost.Entry{Key: key, Value: r.values[key]}); err != nil {
+	for key, value := range mapsx.Sorted(r.values) {
+		if err := json.NewEncoder(&text).Encode(llmhost.Entry{Key: key, Value: value}); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/llmhost"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/sdk"
@@ -297,9 +298,6 @@ func (a *requester) logProviderMessage(msg string) {
 	if msg == "" || a.noted[text] || len(a.noted) >= maxNotes {
 		return
 	}
-	if a.noted == nil {
-		a.noted = map[string]bool{}
-	}
-	a.noted[text] = true
+	mapsx.Set(&a.noted, text, true)
 	a.note(text)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/llm"
 )
 
@@ -27,7 +28,7 @@ func newResponseFormat(fields []plan.Field) *responseFormat {
 	f.JSONSchema.Name, f.JSONSchema.Schema, f.JSONSchema.Strict = "answer", llm.Schema(fields), llm.Strict(fields)
 	unbounded := slices.Clone(fields)
 	for i := range unbounded {
-		unbounded[i].Rules = slices.DeleteFunc(slices.Clone(unbounded[i].Rules), func(r plan.Rule) bool { return r.Name == "min" || r.Name == "max" })
+		unbounded[i].Rules = slicesx.Without(unbounded[i].Rules, func(r plan.Rule) bool { return r.Name == "min" || r.Name == "max" })
 	}
 	if !bytes.Equal(llm.Schema(unbounded), f.JSONSchema.Schema) {
 		f.withoutRanges = newResponseFormat(unbounded)

@@ -10,16 +10,14 @@ package chat
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/llmhost"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/pipeline/llm"
 )
 
@@ -144,8 +142,8 @@ func (s *session) newRequester(ctx context.Context, t *llm.Task) (*requester, er
 func (s *session) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, block := range slices.Sorted(maps.Keys(s.steps)) {
-		if st := s.steps[block]; st.requester != nil {
+	for block, st := range mapsx.Sorted(s.steps) {
+		if st.requester != nil {
 			s.setup.Note(block, describeUsage(st.Usage()))
 			st.requester.client.http.CloseIdleConnections()
 		}
@@ -166,5 +164,5 @@ func describeUsage(u llm.Usage) string {
 }
 
 func isTransient(err error) bool {
-	return errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout)
+	return errs.IsTransient(err)
 }

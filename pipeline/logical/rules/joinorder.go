@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/logical"
 )
 
@@ -193,7 +194,7 @@ func (g *joinGraph) joinBestPair(trees []*joinTree) []*joinTree {
 		}
 	}
 	if best == nil {
-		free := slices.DeleteFunc(slices.Clone(trees), func(t *joinTree) bool { return t.dependent != nil })
+		free := slicesx.Without(trees, func(t *joinTree) bool { return t.dependent != nil })
 		slices.SortStableFunc(free, func(a, b *joinTree) int { return cmp.Compare(a.rows, b.rows) })
 		consider(free[1], free[0])
 	}

@@ -33,7 +33,7 @@ func (s *Step) filter(n *expr.Node, in Stream) logical.Relation {
 // expression is the inverse of logical.StepNode.
 func (s *Step) expression(n *expr.Node, in Stream) *logical.Expr {
 	e := &logical.Expr{Op: operations[n.Op], Node: n, ReturnsNull: n.Nullable, At: s.Number}
-	e.Type = stored.TypeOf(plan.Shape{Field: plan.Field{Type: n.PlanType()}})
+	e.Type = stored.TypeOf(plan.Shape{Type: n.PlanType()})
 	e.CanFail = s.Pinned || n.Kernel != nil && n.Kernel.Volatile
 	var args []*logical.Expr
 	for _, arg := range n.Args {

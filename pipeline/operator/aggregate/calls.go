@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
@@ -56,7 +57,7 @@ func (g *Grouping) state(name string, make func() aggState, args ...int) int {
 
 // counter returns the index of the state that counts the rows in which none of args is null.
 func (g *Grouping) counter(args ...int) int {
-	args = slices.DeleteFunc(slices.Clone(args), func(a int) bool { return !g.args[a].node.Nullable })
+	args = slicesx.Filter(args, func(a int) bool { return g.args[a].node.Nullable })
 	return g.state("count", func() aggState { return &count{} }, args...)
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
@@ -81,7 +82,7 @@ func check(c *operator.Call) {
 		case e == nil || !c.CheckNewName(a):
 			ok = false
 		case plan.FieldIndex(out, a.Key) >= 0:
-			c.Diags.Add(lang.CodeDuplicate, a.KeyPos, len(a.Key), "%q is already a key field", a.Key).WithHint("choose a different name for the result")
+			c.Diags.AddAtKey(lang.CodeDuplicate, a, "%q is already a key field", a.Key).WithHint("choose a different name for the result")
 			ok = false
 		default:
 			out, results = append(out, e.Field), append(results, e)
@@ -117,10 +118,7 @@ func checkResult(c *operator.Call, a *lang.Arg, keys []plan.Field) *operator.Exp
 func addCall(c *operator.Call, call *operator.Expr) {
 	c.Step.Exprs = append(c.Step.Exprs, plan.Named{Name: call.Field.Name, Expr: call.Text, Type: call.Field.Type})
 	if t := c.Step.Timed; t != nil && len(call.Reads) > 0 {
-		if t.Reads == nil {
-			t.Reads = map[string]string{}
-		}
-		t.Reads[call.Field.Name] = plan.FormatFields(c.In, call.Reads)
+		mapsx.Set(&t.Reads, call.Field.Name, plan.FormatFields(c.In, call.Reads))
 	}
 }
 

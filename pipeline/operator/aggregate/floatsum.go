@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"slices"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -89,10 +90,7 @@ func (p *floatPair) addWhileExact(values []float64) []float64 {
 
 func (s *floatSum) bigSumOf(group int32) *bigSum {
 	if s.bigSums[group] == nil {
-		if s.bigSums == nil {
-			s.bigSums = map[int32]*bigSum{}
-		}
-		s.bigSums[group] = &bigSum{}
+		mapsx.Set(&s.bigSums, group, &bigSum{})
 		s.bigSums[group].finite.SetPrec(exactBits)
 	}
 	return s.bigSums[group]

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/lang"
@@ -63,7 +64,7 @@ func checkFormula(c *operator.Call, a *lang.Arg, keys []plan.Field, mayBeEmpty b
 func (g *Grouping) bindFormulas() error {
 	st, out := g.Block.Step, g.Out()
 	results := slices.Concat(st.Exprs, st.Formulas)
-	g.fields = slices.DeleteFunc(slices.Clone(out), func(f plan.Field) bool {
+	g.fields = slicesx.Without(out, func(f plan.Field) bool {
 		return slices.ContainsFunc(results, func(e plan.Named) bool { return e.Name == f.Name })
 	})
 	for _, e := range st.Exprs {

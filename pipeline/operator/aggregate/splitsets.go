@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
@@ -25,9 +26,7 @@ const (
 
 // setCount returns the output that counts the distinct values in a state.
 func (g *Grouping) setCount(state int) output {
-	if !slices.Contains(g.countedSets, state) {
-		g.countedSets = append(g.countedSets, state)
-	}
+	g.countedSets = slicesx.AppendNew(g.countedSets, state)
 	return bagResult(state, (*bag).counts)
 }
 

@@ -75,17 +75,17 @@ const MaxSets = state.ErasedKey
 func (s *Step) NewRows(l Layout) *Rows {
 	r := &Rows{Layout: l, step: s, tag: byte(len(s.sets))}
 	for _, column := range l.Key {
-		r.cells = append(r.cells, cell{Order: Order{Column: column}, isCanonical: true})
+		r.cells = append(r.cells, cell{Column: column, isCanonical: true})
 	}
 	for _, by := range l.By {
 		r.cells = append(r.cells, cell{Order: by, isCanonical: true})
 	}
 	if l.Numbered {
-		r.cells = append(r.cells, cell{Order: Order{Column: arrival}})
+		r.cells = append(r.cells, cell{Column: arrival})
 	}
 	for column, f := range l.Fields {
 		if !l.KeyOnly && (plan.IsFloat(f.Type) || !hasColumn(r.cells, column)) {
-			r.cells = append(r.cells, cell{Order: Order{Column: column}})
+			r.cells = append(r.cells, cell{Column: column})
 		}
 	}
 	if l.Columns == nil {

@@ -39,7 +39,7 @@ func check(c *operator.Call) {
 	}
 	c.Keys()
 	if len(key.Value.Elems()) == 0 {
-		c.Diags.Add(lang.CodeValue, key.KeyPos, len(key.Key), "key= is empty").
+		c.Diags.AddAtKey(lang.CodeValue, key, "key= is empty").
 			WithHint("list the fields that identify a row, or remove key= to compare entire rows")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
@@ -74,7 +75,7 @@ type scatterer struct {
 func (j *Join) newScatterer() *scatterer {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.scatterers = append(j.scatterers, &scatterer{PartitionWriter: spill.PartitionWriter{To: &j.partitions, Keys: j.right.keys}})
+	j.scatterers = append(j.scatterers, &scatterer{To: &j.partitions, Keys: j.right.keys})
 	return j.scatterers[len(j.scatterers)-1]
 }
 
@@ -276,7 +277,7 @@ func (j *Join) drainUnmatched(ctx context.Context) (operator.Results, error) {
 // the position column.
 func (j *Join) eachRightRow(matched bool, f func(right *vector.Batch, rows []int32) error) (err error) {
 	visit := func(right *vector.Batch, rows []int32) error {
-		rows = slices.DeleteFunc(slices.Clone(rows), func(row int32) bool {
+		rows = slicesx.Without(rows, func(row int32) bool {
 			word, bit := j.bit(right, row)
 			return (word.Load()&bit != 0) != matched
 		})

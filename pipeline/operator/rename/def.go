@@ -44,7 +44,7 @@ func check(c *operator.Call) {
 	}
 	for _, a := range args {
 		if plan.FieldIndex(c.In, a.Key) >= 0 && names[a.Key] == nil {
-			c.Diags.Add(lang.CodeDuplicate, a.KeyPos, len(a.Key), "column %q already exists", a.Key).
+			c.Diags.AddAtKey(lang.CodeDuplicate, a, "column %q already exists", a.Key).
 				WithHint("rename the existing column too, or drop it with select")
 			return
 		}

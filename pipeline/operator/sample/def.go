@@ -33,7 +33,7 @@ func check(c *operator.Call) {
 	case n == nil && fraction == nil:
 		c.ReportMissing("n= or fraction=", `@step("sample", n=100) or @step("sample", fraction=0.1)`)
 	case n != nil && fraction != nil:
-		c.Diags.Add(lang.CodeArgs, fraction.KeyPos, len(fraction.Key), "sample cannot have both n= and fraction=").
+		c.Diags.AddAtKey(lang.CodeArgs, fraction, "sample cannot have both n= and fraction=").
 			WithHint("use n= for a number of rows, or fraction= for a proportion of them")
 	case n != nil:
 		c.Step.N = c.Rows(n)
@@ -41,7 +41,7 @@ func check(c *operator.Call) {
 		v := fraction.Value
 		f, err := strconv.ParseFloat(v.Text, 64)
 		if err != nil || !(f > 0 && f <= 1) {
-			c.Diags.Add(lang.CodeValue, v.At(0), max(len(v.Text), 1), "fraction= must be greater than 0 and at most 1, not %q", v.Text).
+			c.Diags.AddAtText(lang.CodeValue, v, "fraction= must be greater than 0 and at most 1, not %q", v.Text).
 				WithHint("use fraction=0.1 for a tenth of the rows")
 		}
 		c.Step.Fraction = f
@@ -49,7 +49,7 @@ func check(c *operator.Call) {
 	if a := head.Arg("seed"); a != nil {
 		seed, err := strconv.ParseInt(a.Value.Text, 10, 64)
 		if err != nil {
-			c.Diags.Add(lang.CodeValue, a.Value.At(0), max(len(a.Value.Text), 1), "seed= must be an integer, not %q", a.Value.Text).
+			c.Diags.AddAtText(lang.CodeValue, a.Value, "seed= must be an integer, not %q", a.Value.Text).
 				WithHint("use a value such as seed=7; each seed selects different rows")
 		}
 		c.Step.Seed = seed

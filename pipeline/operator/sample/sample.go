@@ -18,7 +18,7 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	switch {
 	case st.N > 0:
 		keys := []vector.SortKey{{Column: len(fields)}}
-		return &fixedSample{Ordering: operator.Ordering{Fields: fields, Keys: keys, Extra: 1, MaxRows: st.N}, seed: uint64(st.Seed)}, nil
+		return &fixedSample{Fields: fields, Keys: keys, Extra: 1, MaxRows: st.N, seed: uint64(st.Seed)}, nil
 	case st.Fraction > 0 && st.Fraction <= 1:
 		return &fractionSample{fraction: st.Fraction, seed: uint64(st.Seed)}, nil
 	}

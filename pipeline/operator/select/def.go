@@ -1,9 +1,8 @@
 package selection
 
 import (
-	"slices"
-
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/operator"
 )
@@ -32,7 +31,7 @@ func check(c *operator.Call) {
 	default:
 		out, _ := c.Columns(args[0], "field")
 		if dropped := out; args[0].Key == "except" {
-			out = slices.DeleteFunc(slices.Clone(c.In), func(f plan.Field) bool { return plan.FieldIndex(dropped, f.Name) >= 0 })
+			out = slicesx.Without(c.In, func(f plan.Field) bool { return plan.FieldIndex(dropped, f.Name) >= 0 })
 			if len(out) == 0 {
 				c.ErrorAt(lang.CodeValue, args[0].Value, "except= leaves no column").WithHint("keep at least one")
 			}

@@ -60,7 +60,7 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	if err == nil && st.Timed != nil {
 		return newWindowedTop(s, keys)
 	}
-	t := &top{Ordering: operator.Ordering{Fields: s.In(0), Keys: keys}, groupKeys: len(st.Key), n: st.N}
+	t := &top{Fields: s.In(0), Keys: keys, groupKeys: len(st.Key), n: st.N}
 	if t.groupKeys == 0 {
 		t.MaxRows = st.N
 	}

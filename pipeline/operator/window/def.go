@@ -77,7 +77,7 @@ func check(c *operator.Call) {
 		switch e := checkCall(c, a.Value); {
 		case e == nil:
 		case plan.FieldIndex(out, a.Key) >= 0:
-			c.Diags.Add(lang.CodeDuplicate, a.KeyPos, len(a.Key), "column %q already exists", a.Key).WithHint("choose a different name for the result")
+			c.Diags.AddAtKey(lang.CodeDuplicate, a, "column %q already exists", a.Key).WithHint("choose a different name for the result")
 		case c.CheckNewName(a):
 			e.Field.Name, results = a.Key, append(results, e)
 			out, c.Step.Exprs = append(out, e.Field), append(c.Step.Exprs, plan.Named{Name: a.Key, Expr: e.Text, Type: e.Field.Type})

@@ -19,7 +19,7 @@ func checkEventTime(c *operator.Call, ttl *lang.Arg) {
 		c.RefuseTTL(ttl, "@window(time=…)")
 	case len(by) == 0 || plan.FieldIndex(c.In, by[0]) < 0 || c.Step.MaxRank > 0:
 		c.InTimeOrder(ttl)
-		c.Diags.Add(lang.CodeValue, c.Head.Pos, c.Head.Width(), "with @window, the rows must be in ascending order of event time, without max_rank=").
+		c.Diags.AddAt(lang.CodeValue, c.Head, "with @window, the rows must be in ascending order of event time, without max_rank=").
 			WithHint("start by= with the column in time=")
 	default:
 		c.InTimeOrder(ttl, by[0])

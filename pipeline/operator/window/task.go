@@ -73,10 +73,7 @@ func (t *task) evaluate(rows *vector.Batch, set func(*column, *vector.Vector)) e
 	for i := t.groupKeys; i < len(t.Keys); i++ {
 		set(&t.sortKeys[i], rows.Cols[t.Keys[i].Column])
 	}
-	if err := cmp.Or(t.scope.Errors()...); err != nil {
-		return errs.E(errs.Internal, "evaluate an argument again", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "evaluate an argument again", cmp.Or(t.scope.Errors()...))
 }
 
 // finish makes some results of a function fit its column.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/operator"
@@ -35,7 +36,7 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &window{Ordering: operator.Ordering{Fields: s.In(0), Keys: keys}, setup: s, groupKeys: len(st.Key), maxRank: st.MaxRank}
+	w := &window{Fields: s.In(0), Keys: keys, setup: s, groupKeys: len(st.Key), maxRank: st.MaxRank}
 	w.tasks.New = func() any { return w.newTask() }
 	for _, e := range st.Exprs {
 		f, err := parser{st, s.In(0), expr.Parser(s.In(0), s.Plan.Params)}.function(e.Expr)
@@ -91,7 +92,7 @@ func (w *window) validating(push operator.Push) operator.Push {
 		scope    eval.Scope
 		filtered vector.Batch
 	)
-	checks := w.compile(slices.DeleteFunc(slices.Clone(w.nodes), func(n *expr.Node) bool { return n.Op == expr.OpField || n.Op == expr.OpConst }))
+	checks := w.compile(slicesx.Without(w.nodes, func(n *expr.Node) bool { return n.Op == expr.OpField || n.Op == expr.OpConst }))
 	return func(in *vector.Batch, out operator.Output) error {
 		rows := scope.Begin(in)
 		for _, check := range checks {

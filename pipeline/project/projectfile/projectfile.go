@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile/graph"
 	"github.com/runink/runink/pipeline/lang"
@@ -166,9 +167,9 @@ func (p *parser) checkSameVars(targets []*Target, at []entry) {
 		}
 	}
 	for i, t := range targets {
-		for _, name := range slices.Sorted(maps.Keys(definedBy)) {
+		for name, definer := range mapsx.Sorted(definedBy) {
 			if _, ok := t.Vars[name]; !ok {
-				p.report(at[i].key, "target %s lacks the variable %s, which target %s has", t.Name, name, definedBy[name]).
+				p.report(at[i].key, "target %s lacks the variable %s, which target %s has", t.Name, name, definer).
 					WithHint("define it here too, or give it a default under the top-level key vars")
 			}
 		}

@@ -3,13 +3,13 @@ package projectfile
 import (
 	"errors"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/runink/runink/internal/lazyregexp"
 )
 
 // document returns the top node of the file's only document, or nil after an error.
@@ -34,7 +34,7 @@ func (p *parser) document(text string) *yaml.Node {
 	}
 }
 
-var syntaxError = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^yaml: (?:line (\d{1,9}): )?`) })
+var syntaxError = lazyregexp.New(`^yaml: (?:line (\d{1,9}): )?`)
 
 // reportSyntax prefers a cause that it can see itself, because the library's messages do not name those.
 func (p *parser) reportSyntax(text string, err error) {

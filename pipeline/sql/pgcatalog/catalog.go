@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 )
 
@@ -151,7 +152,7 @@ func (c *Catalog) schemas() []string {
 
 func (c *Catalog) existingSearchPath() []string {
 	all := c.schemas()
-	return slices.DeleteFunc(slices.Clone(c.SearchPath), func(schema string) bool { return !slices.Contains(all, schema) })
+	return slicesx.Filter(c.SearchPath, func(schema string) bool { return slices.Contains(all, schema) })
 }
 
 // visibleClasses returns the identifier of the class that each unqualified name refers to.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/types"
 )
 
@@ -32,8 +33,8 @@ func (c *Catalog) roleRows() []row {
 }
 
 func (c *Catalog) settingRows() (rows []row) {
-	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
-		rows = append(rows, row{"name": name, "setting": c.Settings[name]})
+	for name, value := range mapsx.Sorted(c.Settings) {
+		rows = append(rows, row{"name": name, "setting": value})
 	}
 	return rows
 }

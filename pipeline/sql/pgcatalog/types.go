@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
 )
 
@@ -66,11 +67,7 @@ func allTypes() []Type {
 
 func findType(matches func(Type) bool) (Type, bool) {
 	all := allTypes()
-	i := slices.IndexFunc(all, matches)
-	if i < 0 {
-		return Type{}, false
-	}
-	return all[i], true
+	return slicesx.Find(all, matches)
 }
 
 // TypeByOID returns a type, if it is supported.

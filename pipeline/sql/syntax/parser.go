@@ -25,7 +25,7 @@ func fail(at int, hint, format string, args ...any) {
 }
 
 func refuse(at int, hint, feature string) {
-	panic(&Error{Offset: at, Message: feature + " is not supported", Hint: hint, Unsupported: true})
+	panic(&Error{Offset: at, Message: feature + " is not supported", Hint: hint})
 }
 
 // refuseIf refuses a feature that starts with the given words.

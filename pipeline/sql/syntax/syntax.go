@@ -25,7 +25,6 @@ const shortenHint = "put long lists of values in a file, and join it"
 type Error struct {
 	Offset, Width int // in bytes
 	Message, Hint string
-	Unsupported   bool
 }
 
 func (e *Error) Error() string { return e.Message }

@@ -172,7 +172,7 @@ func (f *resumedFetch) useTunnel() error {
 func (f *resumedFetch) Read(p []byte) (int, error) {
 	n, err := f.body.Read(p)
 	f.received += int64(n)
-	if f.lane == nil || err == nil || errors.Is(err, io.EOF) || errors.Is(err, errs.Corrupt) {
+	if f.lane == nil || err == nil || errs.IsAny(err, io.EOF, errs.Corrupt) {
 		return n, err
 	}
 	f.body.Close()

@@ -54,7 +54,7 @@ func Unpack(ctx context.Context, sink *plan.Block, dir string, part io.Reader) e
 	_, name, _ := strings.Cut(sink.URI, "://")
 	var to files.Sink = &files.FileSink{Path: filepath.Join(dir, name), Mode: files.FileModeSink}
 	if len(sink.Files) > 0 {
-		to = &files.MultiFileSink{ArchiveRoot: files.ArchiveRoot{Dir: dir}, Mode: files.FileModeSink}
+		to = &files.MultiFileSink{Dir: dir, Mode: files.FileModeSink}
 	}
 	w, err := to.Stage(ctx, "copy")
 	if err != nil {

@@ -91,10 +91,7 @@ func (s *Source) unpack(ctx context.Context, name string) error {
 		return errs.Wrap(op, err)
 	}
 	defer dst.Close()
-	if err := s.archive.Unpack(dst, func(int64) error { return ctx.Err() }); err != nil {
-		return errs.E(errs.Invalid, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Invalid, op, s.archive.Unpack(dst, func(int64) error { return ctx.Err() }))
 }
 
 // Packed describes a packed root file system.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -101,9 +102,7 @@ func Load() (*Config, error) {
 	if err := json.Unmarshal(data, c); err != nil {
 		return nil, errs.E(errs.Invalid, op, "%w", err).At(path).WithHint("fix or remove the file")
 	}
-	if c.Contexts == nil {
-		c.Contexts = map[string]*Context{}
-	}
+	mapsx.Init(&c.Contexts)
 	return c, nil
 }
 
@@ -117,10 +116,7 @@ func (c *Config) Save() error {
 	if err := os.MkdirAll(filepath.Dir(c.Path), 0o700); err != nil {
 		return errs.E(errs.Internal, op, "%w", err)
 	}
-	if err := fsx.WriteFileAtomic(c.Path, append(data, '\n'), 0o600); err != nil {
-		return errs.E(errs.Internal, op, "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, op, fsx.WriteFileAtomic(c.Path, append(data, '\n'), 0o600))
 }
 
 // File returns the path of one of a context's files.

@@ -65,10 +65,7 @@ func (c *Config) RemoveRoot(name, file string) error {
 	if cerr := os.Remove(c.File(name, file+".crt")); !errors.Is(cerr, os.ErrNotExist) {
 		err = errors.Join(err, cerr)
 	}
-	if err != nil {
-		return errs.E(errs.Internal, "remove root CA", "%w", err)
-	}
-	return nil
+	return errs.Classify(errs.Internal, "remove root CA", err)
 }
 
 // OperatorCertificate loads a context's operator certificate.

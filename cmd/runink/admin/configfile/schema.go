@@ -160,7 +160,7 @@ func withKeywords(s schema, rules ...proto.Message) schema {
 		"min_items": "minItems", "max_items": "maxItems", "unique": "uniqueItems", "max_pairs": "maxProperties",
 	}
 	for _, r := range rules {
-		r.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		for f, v := range r.ProtoReflect().Range {
 			switch f.Name() {
 			case "in":
 				s["enum"] = listValues(v.List())
@@ -173,8 +173,7 @@ func withKeywords(s schema, rules ...proto.Message) schema {
 					s[keyword] = v.Interface()
 				}
 			}
-			return true
-		})
+		}
 	}
 	return s
 }

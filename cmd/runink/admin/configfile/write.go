@@ -4,7 +4,6 @@ package configfile
 
 import (
 	"bytes"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/services/configuration"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // maxInlineList is the length in bytes up to which a list is written on one line.
@@ -92,13 +92,12 @@ func fieldNode(f protoreflect.FieldDescriptor, v protoreflect.Value) *yaml.Node 
 
 func mapNode(f protoreflect.FieldDescriptor, m protoreflect.Map) *yaml.Node {
 	values := map[string]protoreflect.Value{}
-	m.Range(func(key protoreflect.MapKey, v protoreflect.Value) bool {
+	for key, v := range m.Range {
 		values[key.String()] = v
-		return true
-	})
+	}
 	n := &yaml.Node{Kind: yaml.MappingNode}
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		n.Content = append(n.Content, stringNode(key), valueNode(f.MapValue(), values[key]))
+	for key, value := range mapsx.Sorted(values) {
+		n.Content = append(n.Content, stringNode(key), valueNode(f.MapValue(), value))
 	}
 	return n
 }

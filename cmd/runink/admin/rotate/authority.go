@@ -10,6 +10,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
@@ -87,10 +88,8 @@ func (r *Rotator) awaitRevocation(ctx context.Context, cluster v1.ClusterService
 			fmt.Fprintf(r.Progress, "waiting for new certificates on %s\n", strings.Join(pendingNodes, ", "))
 			lastPrinted = pendingNodes
 		}
-		select {
-		case <-waitCtx.Done():
+		if retry.Sleep(waitCtx, 500*time.Millisecond) != nil {
 			return a, ctx.Err()
-		case <-time.After(500 * time.Millisecond):
 		}
 		updated, err := cluster.GetAuthority(ctx, &v1.GetAuthorityRequest{})
 		if err != nil {

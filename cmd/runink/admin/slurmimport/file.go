@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/slurm/job/notation"
 	"github.com/runink/runink/internal/slurm/slurmconf"
 )
@@ -32,10 +33,7 @@ func Configuration(ctx context.Context, api *apiclient.Client, plan *slurmconf.P
 func labelsAfter(current []*v1.NodeLabels, changes []*v1.LabelNodeRequest) (map[string]map[string]string, error) {
 	labels := map[string]map[string]string{}
 	add := func(node string, more map[string]string) {
-		if labels[node] == nil {
-			labels[node] = map[string]string{}
-		}
-		maps.Copy(labels[node], more)
+		maps.Copy(mapsx.Inner(labels, node), more)
 	}
 	for _, group := range current {
 		nodes, err := notation.ExpandHosts(group.Nodes)
@@ -58,8 +56,8 @@ func labelsAfter(current []*v1.NodeLabels, changes []*v1.LabelNodeRequest) (map[
 // groupNodes returns one entry for each set of nodes with equal labels.
 func groupNodes(labels map[string]map[string]string) (groups []*v1.NodeLabels) {
 	nodesWith := map[string][]string{}
-	for _, node := range slices.Sorted(maps.Keys(labels)) {
-		text := fmt.Sprint(labels[node])
+	for node, value := range mapsx.Sorted(labels) {
+		text := fmt.Sprint(value)
 		nodesWith[text] = append(nodesWith[text], node)
 	}
 	for _, nodes := range slices.SortedFunc(maps.Values(nodesWith), slices.Compare) {

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/rollout"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 const pollInterval = time.Second
@@ -36,7 +36,7 @@ func Follow(ctx context.Context, api v1.RolloutServiceClient, r *v1.Rollout, pro
 			}
 		}
 		stalled := time.Since(lastProgress).Seconds() > float64(r.Limits.TimeoutSeconds+r.Limits.SoakSeconds)
-		unreachable := errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout) // the only control node may be restarting
+		unreachable := errs.IsTransient(err) // the only control node may be restarting
 		switch {
 		case unreachable && stalled:
 			return nil, errs.E(errs.Timeout, opOf(r), "the cluster did not recover in time: %v", err).WithHint("run `runink doctor`")
@@ -78,10 +78,7 @@ func opOf(r *v1.Rollout) string {
 }
 
 func firstIn(r *v1.Rollout, phases ...string) *rollout.Step {
-	if i := slices.IndexFunc(r.Nodes, func(s *rollout.Step) bool { return slices.Contains(phases, s.Phase) }); i >= 0 {
-		return r.Nodes[i]
-	}
-	return nil
+	return slicesx.First(r.Nodes, func(s *rollout.Step) bool { return slices.Contains(phases, s.Phase) })
 }
 
 func outcome(r *v1.Rollout) error {

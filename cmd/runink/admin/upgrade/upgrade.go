@@ -16,6 +16,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/rollout"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Options configures Run.
@@ -97,7 +98,7 @@ func (u *nodeUpgrade) run(ctx context.Context) (*Result, error) {
 
 func (u *nodeUpgrade) outdated(nodes []*v1.Node) []*v1.Node {
 	target := u.target.message()
-	return slices.DeleteFunc(slices.Clone(nodes), func(n *v1.Node) bool { return rollout.Runs(target, n.GetProgram()) })
+	return slicesx.Without(nodes, func(n *v1.Node) bool { return rollout.Runs(target, n.GetProgram()) })
 }
 
 // roll uploads the archive and rolls it out.

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Address is an address of this machine.
@@ -44,7 +46,7 @@ const retryAfter = 5
 // that, the address from which a peer is reachable. The other addresses on the same interface come next. Order
 // blocks while it tests connections to peers only if the machine's addresses have changed since the last test.
 func (c *Chooser) Order(all []Address) []netip.Addr {
-	all = slices.DeleteFunc(slices.Clone(all), func(a Address) bool { return a.IP.IsLinkLocalUnicast() })
+	all = slicesx.Without(all, func(a Address) bool { return a.IP.IsLinkLocalUnicast() })
 	best := slices.IndexFunc(all, func(a Address) bool { return c.Subnet.Contains(a.IP) })
 	if best < 0 && len(all) > 1 {
 		reached := c.workingAddr(all)

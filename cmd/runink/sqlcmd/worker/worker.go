@@ -140,7 +140,7 @@ func (q *query) compile(ctx context.Context, sink string) (*plan.Plan, error) {
 func (q *query) compileText(ctx context.Context, text string, tableURI func(string) string, sink string) (*plan.Plan, error) {
 	r, err := (&compile.Query{
 		File: queryFile, Text: text, Dialect: lang.DialectPostgres, Table: tableURI,
-		Sink: sink, SinkFormat: arrow.Def.Name, IsPreview: true,
+		Sink: sink, SinkFormat: arrow.Def.Name,
 	}).Compile(ctx, q.Dir)
 	if err != nil {
 		return nil, err

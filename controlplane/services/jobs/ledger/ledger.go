@@ -26,6 +26,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // A block's name starts with the latest end time in the block. For a block of jobs, the ID of the first row follows.
@@ -164,9 +165,9 @@ func Put(tx *barn.Tx, block []byte, rows []*v1.Job, failed []uint64) error {
 	if rows[0].Slice != "" {
 		name = timeKey(last) + sliceMark[1:] + SliceKey(rows[0])
 	}
-	for _, bucket := range slices.Sorted(maps.Keys(ids)) {
+	for bucket, members := range mapsx.Sorted(ids) {
 		var entries []byte
-		for _, id := range ids[bucket] {
+		for _, id := range members {
 			entry := uint16(id & bucketMask)
 			if slices.Contains(failed, id) {
 				entry |= failedFlag

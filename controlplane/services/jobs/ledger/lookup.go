@@ -19,15 +19,14 @@ func eachBlockWithID(r barn.Reader, ids []uint64, fn func(name string, failed bo
 			continue
 		}
 		prefix := idPrefix + numberKey(bucket)
-		r.Range(prefix, func(k string, v barn.Value) bool {
+		for k, v := range barn.Scan(r, prefix) {
 			for data := range slices.Chunk(v.Data, 2) {
 				entry := binary.BigEndian.Uint16(data)
 				if _, ok := slices.BinarySearch(ids, bucket<<bucketBits|uint64(entry&bucketMask)); ok {
 					fn(strings.TrimPrefix(k, prefix), entry&failedFlag != 0)
 				}
 			}
-			return true
-		})
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // orderResource is the boot order of a system or of its pending settings.
@@ -97,9 +98,7 @@ func reference(entry string) string {
 // or disable the omitted options.
 func reorder(options []BootOption, first []string) (order []string, err error) {
 	add := func(id string) {
-		if !slices.Contains(order, id) {
-			order = append(order, id)
-		}
+		order = slicesx.AppendNew(order, id)
 	}
 	for _, name := range first {
 		found := false

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // CPU is a hardware thread.
@@ -51,7 +53,7 @@ const UnknownNode = -1
 // Choose prefers whole cores and as few NUMA nodes as possible.
 func Choose(all []CPU, taken []int32, count int, gpuNodes []int32) (chosen []int32) {
 	shared := map[int32]bool{} // the cores on which another job has a thread
-	free := slices.DeleteFunc(slices.Clone(all), func(c CPU) bool {
+	free := slicesx.Without(all, func(c CPU) bool {
 		isTaken := slices.Contains(taken, c.Number)
 		shared[c.Core] = shared[c.Core] || isTaken
 		return isTaken

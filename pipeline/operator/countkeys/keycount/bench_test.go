@@ -10,7 +10,7 @@ func BenchmarkRepeated(b *testing.B) {
 		r := Repeated(Limits{Workers: 1, KeyBytes: 64 << 20, TableBytes: 32 << 20}, false)
 		for row := 0; row < rows; row += len(keys) {
 			for i := range keys {
-				keys[i].Set(First(uint64(i)).Int(&c[1], uint64(row)))
+				keys[i].Set(Hash{}.Int(&c[0], uint64(i)).Int(&c[1], uint64(row)))
 			}
 			if err := r.Add(0, 0, keys); err != nil {
 				b.Fatal(err)

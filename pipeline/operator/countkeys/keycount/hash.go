@@ -74,17 +74,6 @@ func (h Hash) add(factor *Hash, word uint64) Hash {
 // Int adds an integer.
 func (h Hash) Int(c *Column, v uint64) Hash { return h.add(&c.words[0], v) }
 
-// First is a faster equivalent of Hash{}.Int for the first column of a key.
-func First(v uint64) Hash { return Hash{v * firstFactor, v} }
-
-// Bool adds a boolean.
-func (h Hash) Bool(c *Column, v bool) Hash {
-	if v {
-		return h.Int(c, 1)
-	}
-	return h
-}
-
 // Time adds an instant. The time zone does not affect the hash.
 func (h Hash) Time(c *Column, t time.Time) Hash {
 	return h.add(&c.words[0], uint64(t.Unix())).add(&c.words[1], uint64(t.Nanosecond()))

@@ -46,28 +46,24 @@ func TestDifferentKeysHaveDifferentHashes(t *testing.T) {
 	if zero.Int(&c[0], 1).Int(&c[1], 2) == zero.Int(&c[0], 2).Int(&c[1], 1) {
 		t.Error("column order does not affect the hash")
 	}
-	if zero.Bool(&c[0], true) == zero.Bool(&c[0], false) {
-		t.Error("true and false have the same hash")
-	}
 	noon := time.Date(2024, 5, 1, 12, 0, 0, 0, time.UTC)
 	if h := zero.Time(&c[0], noon); h != zero.Time(&c[0], noon.In(time.FixedZone("", 3600))) || h == zero.Time(&c[0], noon.Add(1)) {
 		t.Error("a timestamp's hash is not determined by its instant")
 	}
 }
 
-// The fast paths must return the same hashes as the general paths. Generated code uses the fast paths, but the
-// stream that it is compared with may use the general paths.
+// Short text must have the same hash as the integer that holds it.
 func TestFastPathsReturnTheSameHash(t *testing.T) {
 	c := NewColumns(2)
 	for n := range ShortText + 1 {
 		s := "runink!"[:n]
-		if First(Short(s)) != (Hash{}).Text(&c[0], s) || (Hash{}).Int(&c[1], Short(s)) != (Hash{}).Text(&c[1], s) {
+		if (Hash{}).Int(&c[0], Short(s)) != (Hash{}).Text(&c[0], s) || (Hash{}).Int(&c[1], Short(s)) != (Hash{}).Text(&c[1], s) {
 			t.Errorf("%q has two different hashes", s)
 		}
 	}
 	for _, v := range []uint64{0, 1, 1 << 40, 1 << 63, math.MaxUint64} {
-		if k := keyOf(First(v)); k.integer() != v || First(v) != (Hash{}).Int(&c[0], v) {
-			t.Errorf("key of %d: integer() = %d; want the original value, and the same hash from First and Int", v, k.integer())
+		if k := keyOf(Hash{}.Int(&c[0], v)); k.integer() != v {
+			t.Errorf("key of %d: integer() = %d; want the original value", v, k.integer())
 		}
 	}
 }

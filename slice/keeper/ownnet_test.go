@@ -1,6 +1,4 @@
-// Package ownnet runs a test binary in its own network namespace, so that the links, addresses and rules that tests
-// create do not interfere with the host's.
-package ownnet
+package keeper
 
 import (
 	"errors"
@@ -11,17 +9,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const marker = "RUNINK_TEST_OWN_NETNS"
+const ownNetworkVariable = "RUNINK_TEST_OWN_NETNS"
 
-// Enter re-executes the binary in a new network namespace and exits with its status. It returns immediately in the
-// re-executed process, and when the caller is not root.
-func Enter() {
-	if os.Getenv(marker) != "" || os.Geteuid() != 0 {
+// enterOwnNetwork re-executes the binary in a new network namespace, so that the links, addresses and rules of tests
+// do not interfere with the host's, and exits with its status. It returns immediately in the re-executed process, and
+// when the caller is not root.
+func enterOwnNetwork() {
+	if os.Getenv(ownNetworkVariable) != "" || os.Geteuid() != 0 {
 		return
 	}
 	c := exec.Command("/proc/self/exe", os.Args[1:]...)
 	c.Args[0] = os.Args[0]
-	c.Env = append(os.Environ(), marker+"=1")
+	c.Env = append(os.Environ(), ownNetworkVariable+"=1")
 	c.Stdin, c.Stdout, c.Stderr = os.Stdin, os.Stdout, os.Stderr
 	c.SysProcAttr = &unix.SysProcAttr{Cloneflags: unix.CLONE_NEWNET, Pdeathsig: unix.SIGKILL}
 	err := c.Run()

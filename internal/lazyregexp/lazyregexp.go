@@ -1,0 +1,12 @@
+// Package lazyregexp compiles regular expressions on first use, so that they do not slow down the start of a process.
+package lazyregexp
+
+import (
+	"regexp"
+	"sync"
+)
+
+// New returns a function that returns the compiled pattern. That function panics if the pattern is invalid.
+func New(pattern string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
+}
