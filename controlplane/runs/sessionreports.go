@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/wake"
 )
 
 // slicesPerEntry and bytesPerEntry keep a status entry well below barn.MaxEntry. The size of one slice's report is
@@ -36,7 +37,7 @@ func (s *session) addReport(r *apiv1.StatusReport) {
 	}
 	s.seq = max(s.seq, r.Seq)
 	s.mu.Unlock()
-	signal(s.reportReady)
+	wake.Up(s.reportReady)
 }
 
 // flush records the pending reports in Barn once per report interval. It uses one entry, or several if the reports
