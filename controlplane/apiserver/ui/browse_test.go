@@ -460,8 +460,8 @@ func TestRunPageLinksToItsPipeline(t *testing.T) {
 		t.Fatal(err)
 	}
 	b, page, link := c.Browser(c.Nodes["n1"]), "/ui/runs/"+run.GetId(), `href="/ui/pipeline?herd=analytics&amp;name=`+run.GetName()+`"`
-	if resp, body := b.Login(c.CreateKey("analytics", "viewer"), page); resp.StatusCode != http.StatusOK || strings.Contains(body, link) {
-		t.Errorf("without a schedule: got %s, want no link:\n%s", resp.Status, body)
+	if _, body := b.Login(c.CreateKey("analytics", "viewer"), page); !strings.Contains(body, `id="facts"`) || strings.Contains(body, link) {
+		t.Errorf("without a schedule, want the run's page without a link:\n%s", body)
 	}
 	put := &v1.PutScheduleRequest{RequestId: "put-schedule", Herd: "analytics", BundleDigest: req.GetBundleDigest(), Inputs: req.GetInputs()}
 	if _, err := v1.NewScheduleServiceClient(c.Operator()).Put(c.Context(), put); err != nil {
