@@ -8,19 +8,15 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newAccountCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "account", Short: "Manage service accounts, which own API keys and schedules",
 		Long: `A service account is the identity of an application within one herd. Its API keys act as the account
 and have its role, so you can rotate a key without changing who owns runs and schedules.`,
 		Example: "  runink account put ci --herd analytics --role runner\n  runink apikey create --herd analytics --account ci",
-	}
-	addClientFlags(c)
-	c.AddCommand(newAccountPutCmd(), newAccountListCmd(), newAccountDeleteCmd())
-	return c
+	}, newAccountPutCmd(), newAccountListCmd(), newAccountDeleteCmd())
 }
 
 func printAccounts(w io.Writer, accounts ...*v1.Account) {
@@ -35,37 +31,26 @@ func newAccountPutCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "put ACCOUNT --herd HERD", Short: "Create a service account or change its role", Args: exactArgs(1, "ACCOUNT"),
 		Example: "  runink account put ci --herd analytics --role runner",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Name = args[0]
-			a, err := v1.NewAccountServiceClient(api).Put(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, a, func(w io.Writer) { printAccounts(w, a) })
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Name = c.args[0]
+			return emitReply(c, v1.NewAccountServiceClient(c).Put, req, func(w io.Writer, a *v1.Account) { printAccounts(w, a) })
 		}),
 	}
 	c.Flags().StringVar(&req.Herd, "herd", "", "herd that the account belongs to")
 	c.Flags().StringVar(&req.Role, "role", "", "role: viewer, runner or admin (default for a new account: viewer)")
 	c.Flags().StringVar(&req.Description, "description", "", "description of the account")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newAccountListCmd() *cobra.Command {
 	req := &v1.ListAccountsRequest{}
 	c := &cobra.Command{
 		Use: "list", Short: "List service accounts and their valid API keys", Args: cobra.NoArgs, Example: "  runink account list --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewAccountServiceClient(api).List(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) { printAccounts(w, resp.GetAccounts()...) })
-		}),
+		RunE: replyPrinter(v1.NewAccountServiceClient, v1.AccountServiceClient.List, req,
+			func(w io.Writer, resp *v1.ListAccountsResponse) { printAccounts(w, resp.GetAccounts()...) }),
 	}
-	c.Flags().StringVar(&req.Herd, "herd", "", "filter by herd")
-	addOutputFlag(c)
-	return c
+	addHerdFilter(c, &req.Herd)
+	return withOutputFlag(c)
 }
 
 func newAccountDeleteCmd() *cobra.Command {
@@ -73,9 +58,9 @@ func newAccountDeleteCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "delete ACCOUNT --herd HERD", Short: "Delete a service account and revoke its API keys", Args: exactArgs(1, "ACCOUNT"),
 		Example: "  runink account delete ci --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Name = args[0]
-			if _, err := v1.NewAccountServiceClient(api).Delete(c.Context(), req); err != nil {
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Name = c.args[0]
+			if err := invoke(c, v1.NewAccountServiceClient(c).Delete, req); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "deleted account %s and revoked its API keys\n", req.Name)

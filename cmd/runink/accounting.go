@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
 )
@@ -27,7 +26,7 @@ func newAccountingCmd() *cobra.Command {
 or another program. An attempt belongs to the period in which it ended, so exports of adjacent periods
 contain each attempt exactly once. The lines are not sorted.`,
 		Example: "  runink accounting\n  runink accounting --since 2030-01-01 --until 2030-02-01",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			from, fromErr := parseTimeFlag("--since", since)
 			to, toErr := parseTimeFlag("--until", until)
 			if err := cmp.Or(fromErr, toErr); err != nil {
@@ -36,11 +35,11 @@ contain each attempt exactly once. The lines are not sorted.`,
 			req := &v1.ListJobsRequest{EndedSince: timestamppb.New(from), Details: true, Pipelines: true}
 			if until != "" {
 				if !to.After(from) {
-					return errs.E(errs.Invalid, c.CommandPath(), "%s is not after --since", until).WithField("--until").WithHint("specify a later time")
+					return badInput(c, "%s is not after --since", until).WithField("--until").WithHint("specify a later time")
 				}
 				req.SubmittedUntil = timestamppb.New(to)
 			}
-			stream, err := v1.NewJobServiceClient(api).List(c.Context(), req)
+			stream, err := v1.NewJobServiceClient(c).List(c.Context(), req)
 			out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
 			for err == nil {
 				var batch *v1.ListJobsResponse

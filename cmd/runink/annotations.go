@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan/rule"
 )
@@ -27,7 +26,7 @@ func newAnnotationsCmd() *cobra.Command {
 		Long: `List the annotations of datasets, columns, records and runs, starting with the newest run.
 A label produced by a model is marked as model-labelled and records the model, prompt and confidence.`,
 		Example: "  runink annotations --run 1hkz3v0c8q2m4x7a\n  runink annotations --type classification --confidence-below 0.7 --since 24h -o json",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) (err error) {
+		RunE: withAPI(func(c *clusterCmd) (err error) {
 			if req.Filter, err = selection.filter(c); err != nil {
 				return err
 			}
@@ -43,21 +42,21 @@ A label produced by a model is marked as model-labelled and records the model, p
 				if limit > 0 {
 					req.PageSize = int32(min(1000, limit-len(all.Annotations)))
 				}
-				page, err := v1.NewAnnotationServiceClient(api).List(c.Context(), req)
+				page, err := v1.NewAnnotationServiceClient(c).List(c.Context(), req)
 				if err != nil {
 					return err
 				}
 				all.Annotations, all.NextPageToken = append(all.Annotations, page.Annotations...), page.NextPageToken
 			}
 			if all.NextPageToken != "" {
-				defer fmt.Fprintf(c.ErrOrStderr(), "There are more annotations. Add --after %s for the next page, or --limit 0 for all.\n", all.NextPageToken)
+				defer eprintf(c, "There are more annotations. Add --after %s for the next page, or --limit 0 for all.\n", all.NextPageToken)
 			}
 			return emit(c, all, func(w io.Writer) { printAnnotations(w, all.Annotations) })
 		}),
 	}
 	addClientFlags(c)
 	selection.add(c)
-	c.Flags().StringVar(&req.Herd, "herd", "", "filter by herd")
+	addHerdFilter(c, &req.Herd)
 	c.Flags().IntVar(&limit, "limit", 100, "maximum number of annotations to show (0 for all)")
 	c.Flags().StringVar(&req.PageToken, "after", "", "start after the annotation with this ID")
 	addOutputFlag(c)
@@ -91,7 +90,7 @@ func addDataFlags(c *cobra.Command, ref *v1.AnnotatedData) {
 }
 
 // splitDataset splits a catalog name (HERD/URI) into herd and URI, because an annotation stores only the URI.
-func splitDataset(c *cobra.Command, ref *v1.AnnotatedData, herd *string) error {
+func splitDataset(c command, ref *v1.AnnotatedData, herd *string) error {
 	datasetHerd, uri, _ := strings.Cut(ref.Dataset, "/")
 	switch {
 	case strings.Contains(datasetHerd, ":") || !strings.Contains(uri, "://"):
@@ -126,9 +125,9 @@ func (a *annotationFlags) add(c *cobra.Command) {
 	f.Float64Var(&a.belowConfidence, "confidence-below", 0, "upper limit on confidence (exclusive)")
 }
 
-func (a *annotationFlags) filter(c *cobra.Command) (_ *v1.AnnotationFilter, err error) {
+func (a *annotationFlags) filter(c command) (_ *v1.AnnotationFilter, err error) {
 	if p := a.parsed.PromptReference; strings.HasPrefix(p, "sha256:") && len(p) == len("sha256:")+shownDigits {
-		return nil, errs.E(errs.Invalid, c.CommandPath(), "%s is an abbreviated digest", p).WithField("--prompt").
+		return nil, badInput(c, "%s is an abbreviated digest", p).WithField("--prompt").
 			WithHint("use the full digest, which `runink annotations -o json` shows as prompt_reference")
 	}
 	if c.Flags().Changed("confidence-min") {
@@ -143,7 +142,7 @@ func (a *annotationFlags) filter(c *cobra.Command) (_ *v1.AnnotationFilter, err 
 	return &a.parsed, err
 }
 
-func parsePointInTime(c *cobra.Command, flag, text string) (*timestamppb.Timestamp, error) {
+func parsePointInTime(c command, flag, text string) (*timestamppb.Timestamp, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -155,7 +154,7 @@ func parsePointInTime(c *cobra.Command, flag, text string) (*timestamppb.Timesta
 			return timestamppb.New(t), nil
 		}
 	}
-	return nil, errs.E(errs.Invalid, c.CommandPath(), "%q is not a date, timestamp or duration", text).WithField(flag).WithHint("use a value such as 2024-05-01, 2024-05-01T08:00:00Z, 24h or 7d")
+	return nil, badInput(c, "%q is not a date, timestamp or duration", text).WithField(flag).WithHint("use a value such as 2024-05-01, 2024-05-01T08:00:00Z, 24h or 7d")
 }
 
 func newAnnotationsAddCmd() *cobra.Command {
@@ -168,7 +167,7 @@ func newAnnotationsAddCmd() *cobra.Command {
 		Use: "add VALUE", Short: "Annotate a dataset, column, record or run", Args: exactArgs(1, "one VALUE"),
 		Example: `  runink annotations add 'prices are in cents' --herd analytics --dataset file://sales.csv --column price
   runink annotations add billing --herd analytics --type review --dataset file://tickets.csv --record id=17`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if err := splitDataset(c, ref, &req.Herd); err != nil {
 				return err
 			}
@@ -184,9 +183,9 @@ func newAnnotationsAddCmd() *cobra.Command {
 			default:
 				return badUsage(c, "--dataset or --run is required")
 			}
-			a.AnnotationValue = args[0]
+			a.AnnotationValue = c.args[0]
 			if !isJSON {
-				text, err := json.Marshal(args[0])
+				text, err := json.Marshal(c.args[0])
 				if err != nil {
 					return err
 				}
@@ -195,11 +194,9 @@ func newAnnotationsAddCmd() *cobra.Command {
 			if c.Flags().Changed("confidence") {
 				a.ConfidenceScore = &confidence
 			}
-			resp, err := v1.NewAnnotationServiceClient(api).Add(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) { fmt.Fprintf(w, "added annotation %s\n", resp.Ids[0]) })
+			return emitReply(c, v1.NewAnnotationServiceClient(c).Add, req, func(w io.Writer, resp *v1.AddAnnotationsResponse) {
+				fmt.Fprintf(w, "added annotation %s\n", resp.Ids[0])
+			})
 		}),
 	}
 	addDataFlags(c, ref)
@@ -210,8 +207,7 @@ func newAnnotationsAddCmd() *cobra.Command {
 	f.StringVar(&a.SourceModel, "model", "", "model that produced the annotation, if any (PROVIDER:MODEL)")
 	f.Float64Var(&confidence, "confidence", 0, "confidence score, from 0 to 1")
 	f.BoolVar(&isJSON, "json", false, "parse VALUE as JSON instead of text")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // addHerdFlag adds a required --herd flag to c.
@@ -231,25 +227,22 @@ func newAnnotationsDeleteCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "delete", Short: "Delete the annotations that match a filter", Args: cobra.NoArgs,
 		Example: "  runink annotations delete --herd analytics --run 1hkz3v0c8q2m4x7a",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) (err error) {
+		RunE: withAPI(func(c *clusterCmd) (err error) {
 			if req.Filter, err = selection.filter(c); err != nil {
 				return err
 			}
 			if err := splitDataset(c, req.Filter.AnnotatedDataRef, &req.Herd); err != nil {
 				return err
 			}
-			resp, err := v1.NewAnnotationServiceClient(api).Delete(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) { fmt.Fprintf(w, "annotations deleted: %d\n", resp.Deleted) })
+			return emitReply(c, v1.NewAnnotationServiceClient(c).Delete, req, func(w io.Writer, resp *v1.DeleteAnnotationsResponse) {
+				fmt.Fprintf(w, "annotations deleted: %d\n", resp.Deleted)
+			})
 		}),
 	}
 	selection.add(c)
 	addHerdFlag(c, &req.Herd)
 	c.Flags().BoolVar(&req.All, "all", false, "delete all annotations in the herd")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newAnnotationsStoreCmd() *cobra.Command {
@@ -262,14 +255,14 @@ func newAnnotationsStoreCmd() *cobra.Command {
 cluster creates two tables in that database and moves all annotations into them. The URL accepts the
 parameters sslmode (default verify-full) and search_path.`,
 		Example: "  runink annotations store\n  runink annotations store postgres://runink@db.example.com/meaning --password-stdin --ca db-ca.pem < password.txt",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
-			client := v1.NewAnnotationServiceClient(api)
+		RunE: withAPI(func(c *clusterCmd) (err error) {
+			client := v1.NewAnnotationServiceClient(c)
 			var s *v1.AnnotationStore
-			if len(args) == 0 {
+			if len(c.args) == 0 {
 				s, err = client.GetStore(c.Context(), &v1.GetAnnotationStoreRequest{})
 			} else if req.Ca, err = readCAFile(c, ca); err == nil {
-				if args[0] != "embedded" {
-					req.Url = args[0]
+				if c.args[0] != "embedded" {
+					req.Url = c.args[0]
 				}
 				if password {
 					if req.Password, err = readPassword(c); err != nil {
@@ -291,11 +284,10 @@ parameters sslmode (default verify-full) and search_path.`,
 	f.BoolVar(&password, "password-stdin", false, "read the database password from standard input")
 	f.StringVar(&ca, "ca", "", "PEM file with the CAs for the server certificate (default: public root CAs)")
 	f.BoolVar(&req.Abandon, "abandon", false, "switch stores even if the annotations that were already moved are missing from the new store")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
-func readPassword(c *cobra.Command) (string, error) {
+func readPassword(c command) (string, error) {
 	text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), 1<<16))
 	return strings.TrimRight(string(text), "\r\n"), errs.Wrap("read password", err)
 }

@@ -27,11 +27,11 @@ type anonymousConn struct {
 
 // dialAnonymously connects to the cluster that the command selects. The caller must close the connection.
 func dialAnonymously(cmd *cobra.Command) (*anonymousConn, error) {
-	_, name, _, err := loadContext(cmd)
+	cc, err := loadContext(cmd)
 	if err != nil {
 		return nil, err
 	}
-	conn := &anonymousConn{cmd: cmd, name: name, clients: map[string]*apiclient.Client{}}
+	conn := &anonymousConn{cmd: cmd, name: cc.name, clients: map[string]*apiclient.Client{}}
 	_, err = conn.current()
 	return conn, err
 }
@@ -51,7 +51,8 @@ func (a *anonymousConn) current() (*apiclient.Client, error) {
 	if client := a.clients[key]; client != nil {
 		return client, nil
 	}
-	client, err := dialAs(a.cmd, cfg, a.name, cluster, "", nil)
+	cc := clientContext{cluster, a.name, cfg, a.cmd}
+	client, err := cc.dialAs("", nil)
 	if err != nil {
 		return nil, err
 	}

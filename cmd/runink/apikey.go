@@ -8,18 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/trust/pki"
 )
 
 func newAPIKeyCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "apikey", Short: "Manage API keys for herds and netboot services",
 		Example: "  runink apikey create --herd analytics --role runner --name ci",
-	}
-	addClientFlags(c)
-	c.AddCommand(newAPIKeyCreateCmd(), newAPIKeyListCmd(), newAPIKeyRenewCmd(), newAPIKeyRevokeCmd())
-	return c
+	}, newAPIKeyCreateCmd(), newAPIKeyListCmd(), newAPIKeyRenewCmd(), newAPIKeyRevokeCmd())
 }
 
 func newAPIKeyCreateCmd() *cobra.Command {
@@ -30,7 +26,7 @@ func newAPIKeyCreateCmd() *cobra.Command {
 		Example: `  runink apikey create --herd analytics --role runner --name ci --ttl 720h
   RUNINK_API_KEY=rk_… runink ps
   runink apikey create --role netboot --name rack1`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if err := checkKeyTTL(c, ttl); err != nil {
 				return err
 			}
@@ -38,11 +34,7 @@ func newAPIKeyCreateCmd() *cobra.Command {
 				req.Role = ""
 			}
 			req.TtlSeconds = int64(ttl / time.Second)
-			resp, err := v1.NewIdentityServiceClient(api).CreateKey(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+			return emitReply(c, v1.NewIdentityServiceClient(c).CreateKey, req, func(w io.Writer, resp *v1.CreateKeyResponse) {
 				k := resp.GetKey()
 				herdSuffix := " in herd " + k.GetHerd()
 				if k.GetHerd() == "" {
@@ -58,11 +50,10 @@ func newAPIKeyCreateCmd() *cobra.Command {
 	c.Flags().StringVar(&req.Account, "account", "", "service account that owns the key and determines its role")
 	c.Flags().StringVar(&req.Name, "name", "", "descriptive name for the key")
 	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime from now, up to 366 days (default: 30 days; a netboot key does not expire)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
-func checkKeyTTL(c *cobra.Command, ttl time.Duration) error {
+func checkKeyTTL(c command, ttl time.Duration) error {
 	if !c.Flags().Changed("ttl") {
 		return nil
 	}
@@ -82,34 +73,25 @@ func newAPIKeyRenewCmd() *cobra.Command {
 		Use: "renew ID", Short: "Extend an API key, even after it has expired", Args: exactArgs(1, "ID"),
 		Long:    "Give an API key a new expiry time. Its secret stays the same, so the programs that use it need no change.",
 		Example: "  runink apikey renew k3vq7a2m --ttl 2160h",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if err := checkKeyTTL(c, ttl); err != nil {
 				return err
 			}
-			k, err := v1.NewIdentityServiceClient(api).RenewKey(c.Context(), &v1.RenewKeyRequest{Id: args[0], TtlSeconds: int64(ttl / time.Second)})
-			if err != nil {
-				return err
-			}
-			return emit(c, k, func(w io.Writer) {
+			return emitReply(c, v1.NewIdentityServiceClient(c).RenewKey, &v1.RenewKeyRequest{Id: c.args[0], TtlSeconds: int64(ttl / time.Second)}, func(w io.Writer, k *v1.Key) {
 				fmt.Fprintf(w, "API key %s is valid until %s\n", k.GetId(), keyExpiry(k, "it is revoked"))
 			})
 		}),
 	}
 	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime from now, up to 366 days (default: as before; a netboot key does not expire)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newAPIKeyListCmd() *cobra.Command {
 	req := &v1.ListKeysRequest{}
 	c := &cobra.Command{
 		Use: "list", Short: "List API keys without their secret values", Args: cobra.NoArgs, Example: "  runink apikey list --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewIdentityServiceClient(api).ListKeys(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewIdentityServiceClient, v1.IdentityServiceClient.ListKeys, req,
+			func(w io.Writer, resp *v1.ListKeysResponse) {
 				row(w, "ID", "HERD", "ROLE", "NAME", "EXPIRES", "STATE", "ACCOUNT")
 				for _, k := range resp.GetKeys() {
 					state := "valid"
@@ -121,20 +103,17 @@ func newAPIKeyListCmd() *cobra.Command {
 					}
 					row(w, k.GetId(), k.GetHerd(), k.GetRole(), k.GetName(), keyExpiry(k, "never"), state, k.GetAccount())
 				}
-			})
-		}),
+			}),
 	}
-	c.Flags().StringVar(&req.Herd, "herd", "", "filter by herd")
-	addOutputFlag(c)
-	return c
+	addHerdFilter(c, &req.Herd)
+	return withOutputFlag(c)
 }
 
 func newAPIKeyRevokeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Revoke an API key", Args: exactArgs(1, "ID"), Example: "  runink apikey revoke k3vq7a2m",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewIdentityServiceClient(api).RevokeKey(c.Context(), &v1.RevokeKeyRequest{Id: args[0]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewIdentityServiceClient(c).RevokeKey, &v1.RevokeKeyRequest{Id: c.args[0]})
 		}),
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -25,29 +24,20 @@ import (
 )
 
 func newArtifactCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "artifact", Short: "List and download the outputs of runs",
 		Example: "  runink artifact get 1hkz3v0c8q2m4x7a/late -o late.jsonl",
-	}
-	addClientFlags(c)
-	c.AddCommand(newArtifactListCmd(), newArtifactGetCmd())
-	return c
+	}, newArtifactListCmd(), newArtifactGetCmd())
 }
 
 func newArtifactListCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "list RUN", Short: "List the outputs of a run", Args: exactArgs(1, "one RUN"),
 		Example: "  runink artifact list 1hkz3v0c8q2m4x7a",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			r, err := v1.NewRunServiceClient(api).Get(c.Context(), &v1.GetRunRequest{Id: args[0]})
-			if err != nil {
-				return err
-			}
-			return emit(c, r, func(w io.Writer) { printOutputs(w, r) })
+		RunE: withAPI(func(c *clusterCmd) error {
+			return emitReply(c, v1.NewRunServiceClient(c).Get, &v1.GetRunRequest{Id: c.args[0]}, printOutputs)
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func newArtifactGetCmd() *cobra.Command {
@@ -68,55 +58,55 @@ where the text came from. --spreadsheet prefixes such cells with an apostrophe; 
   runink artifact get 1hkz3v0c8q2m4x7a/late -o late.jsonl
   runink artifact get 1hkz3v0c8q2m4x7a --bundle -o flights.bundle`,
 		Args: exactArgs(1, "one RUN/SINK"),
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			id, block, ok := strings.Cut(args[0], "/")
+		RunE: withAPI(func(c *clusterCmd) error {
+			id, block, ok := strings.Cut(c.args[0], "/")
 			switch {
 			case bundle && spreadsheet:
-				return errs.E(errs.Invalid, c.CommandPath(), "a bundle is not a CSV file").WithField("--spreadsheet").WithHint("omit either --bundle or --spreadsheet")
+				return badInput(c, "a bundle is not a CSV file").WithField("--spreadsheet").WithHint("omit either --bundle or --spreadsheet")
 			case bundle && decrypt:
-				return errs.E(errs.Invalid, c.CommandPath(), "a bundle has no encrypted rows").WithField("--open").WithHint("omit either --bundle or --open")
+				return badInput(c, "a bundle has no encrypted rows").WithField("--open").WithHint("omit either --bundle or --open")
 			case bundle && ok:
-				return errs.E(errs.Invalid, c.CommandPath(), "expected RUN, got %q", args[0]).WithHint("a run has only one bundle; run `runink artifact get %s --bundle`", id)
+				return badInput(c, "expected RUN, got %q", c.args[0]).WithHint("a run has only one bundle; run `runink artifact get %s --bundle`", id)
 			case !bundle && (!ok || block == ""):
-				return errs.E(errs.Invalid, c.CommandPath(), "expected RUN/SINK, got %q", args[0]).WithHint("run `runink artifact list RUN` to list the outputs")
+				return badInput(c, "expected RUN/SINK, got %q", c.args[0]).WithHint("run `runink artifact list RUN` to list the outputs")
 			}
-			r, err := v1.NewRunServiceClient(api).Get(c.Context(), &v1.GetRunRequest{Id: id})
+			r, err := v1.NewRunServiceClient(c).Get(c.Context(), &v1.GetRunRequest{Id: id})
 			if err != nil {
 				return err
 			}
 			if bundle {
-				return fetchTo(c, file, func(w io.Writer) error { return fetchBlob(c.Context(), api, r.Id, r.BundleDigest, w) })
+				return fetchTo(c, file, func(w io.Writer) error { return fetchBlob(c.Context(), c.Client, r.Id, r.BundleDigest, w) })
 			}
 			out, err := outputOf(r, block)
 			if err != nil {
 				return err
 			}
 			if out.External && r.State != "succeeded" {
-				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s, and its rows may not be in %s, because the run's state is %s", args[0], out.Uri, r.State).
+				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s, and its rows may not be in %s, because the run's state is %s", c.args[0], out.Uri, r.State).
 					WithHint("run `runink explain %s` to see why", r.Id)
 			}
 			if out.External {
-				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s; its %d rows are in %s", args[0], out.Rows, out.Uri).
+				return errs.E(errs.NotFound, "get artifact", "the cluster keeps no copy of %s; its %d rows are in %s", c.args[0], out.Rows, out.Uri).
 					WithHint("read them from there, for example with: %s", overview.ShowCommand(out))
 			}
 			if strings.HasPrefix(out.Uri, plan.TableScheme) && len(out.Parts) > 1 {
-				return errs.E(errs.Invalid, "get artifact", "%s consists of %d Parquet files", args[0], len(out.Parts)).
+				return errs.E(errs.Invalid, "get artifact", "%s consists of %d Parquet files", c.args[0], len(out.Parts)).
 					WithHint(`read the table with: runink sql "FROM read('%s')" --herd %s --out FILE`, out.Uri, r.Herd)
 			}
 			if spreadsheet && (decrypt || strings.Contains(out.Uri, "{")) {
-				return errs.E(errs.Invalid, c.CommandPath(), "%s is not a single CSV file", args[0]).WithField("--spreadsheet").WithHint("omit --spreadsheet and import the cells as text")
+				return badInput(c, "%s is not a single CSV file", c.args[0]).WithField("--spreadsheet").WithHint("omit --spreadsheet and import the cells as text")
 			}
 			if decrypt {
-				return openRejected(c.Context(), api, r.Id, out.Block, file, c.OutOrStdout())
+				return openRejected(c.Context(), c.Client, r.Id, out.Block, file, c.OutOrStdout())
 			}
 			if strings.Contains(out.Uri, "{") {
-				return fetchFiles(c, api, r, out, file)
+				return fetchFiles(c, r, out, file)
 			}
 			return fetchTo(c, file, func(w io.Writer) error {
 				if spreadsheet {
-					return fetchForSpreadsheet(c.Context(), api, r, out, noteMasks(c), w)
+					return fetchForSpreadsheet(c.Context(), c.Client, r, out, noteMasks(c), w)
 				}
-				return fetchOutput(c.Context(), api, r, out, noteMasks(c), w)
+				return fetchOutput(c.Context(), c.Client, r, out, noteMasks(c), w)
 			})
 		}),
 	}
@@ -143,7 +133,7 @@ func outputOf(r *v1.Run, block string) (*v1.RunOutput, error) {
 
 // fetchTo passes the download's destination to fetch. The destination is standard output if file is "" or "-".
 // Otherwise it is the named file, which is created atomically when fetch succeeds.
-func fetchTo(c *cobra.Command, file string, fetch func(io.Writer) error) error {
+func fetchTo(c command, file string, fetch func(io.Writer) error) error {
 	if file == "" || file == "-" {
 		return fetch(c.OutOrStdout())
 	}
@@ -151,7 +141,7 @@ func fetchTo(c *cobra.Command, file string, fetch func(io.Writer) error) error {
 }
 
 // fetchFiles writes a partitioned output, which has one file per partition value, into a directory.
-func fetchFiles(c *cobra.Command, api *apiclient.Client, run *v1.Run, out *v1.RunOutput, dir string) (err error) {
+func fetchFiles(c *clusterCmd, run *v1.Run, out *v1.RunOutput, dir string) (err error) {
 	const op = "get artifact"
 	if dir == "" || dir == "-" {
 		return errs.E(errs.Invalid, op, "%s/%s consists of multiple files (%s)", run.Id, out.Block, out.Uri).WithField("--output").WithHint("specify a directory with -o DIR")
@@ -161,18 +151,18 @@ func fetchFiles(c *cobra.Command, api *apiclient.Client, run *v1.Run, out *v1.Ru
 		return errs.E(errs.Exhausted, op, "%w", err).WithHint("set TMPDIR to a writable directory")
 	}
 	defer func() { err = errors.Join(err, os.Remove(f.Name())) }()
-	if err := fetchOutput(c.Context(), api, run, out, noteMasks(c), f); err != nil {
+	if err := fetchOutput(c.Context(), c.Client, run, out, noteMasks(c), f); err != nil {
 		return errors.Join(err, f.Close())
 	}
 	return files.Unpack(c.Context(), f, dir, out.Uri)
 }
 
 // noteMasks returns a callback that tells the user which columns are masked. It prints the note only once.
-func noteMasks(c *cobra.Command) func(columns []string) {
+func noteMasks(c command) func(columns []string) {
 	printed := false
 	return func(columns []string) {
 		if !printed {
-			fmt.Fprintf(c.ErrOrStderr(), "note: personal data is masked: %s. Runners and admins of the herd receive the unmasked values.\n", strings.Join(columns, ", "))
+			eprintf(c, "note: personal data is masked: %s. Runners and admins of the herd receive the unmasked values.\n", strings.Join(columns, ", "))
 		}
 		printed = true
 	}

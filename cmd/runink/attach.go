@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -71,7 +70,7 @@ func attach(c *cobra.Command, route jobRoute, id uint64, offset int64, reached b
 			retry = errs.IsTransient(err)
 		} else if retry && !printed && time.Since(start) > time.Second {
 			printed = true
-			fmt.Fprintf(c.ErrOrStderr(), "job %d is waiting in the queue\n", id)
+			eprintf(c, "job %d is waiting in the queue\n", id)
 		} else if reached && errs.IsTransient(err) {
 			retry = true
 		}
@@ -81,7 +80,7 @@ func attach(c *cobra.Command, route jobRoute, id uint64, offset int64, reached b
 		select {
 		case <-time.After(delay):
 		case <-ctx.Done():
-			fmt.Fprintf(c.ErrOrStderr(), "\njob %d is still active; reattach with `runink attach %[1]d`, or cancel it with `scancel %[1]d`\n", id)
+			eprintf(c, "\njob %d is still active; reattach with `runink attach %[1]d`, or cancel it with `scancel %[1]d`\n", id)
 			if c.Context().Err() != nil {
 				return clibase.ProgramExit(exitInterrupted)
 			}

@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newAuditCmd() *cobra.Command {
@@ -20,13 +19,9 @@ The output also includes machines that were rejected because their token or cert
 to this cluster. These entries are marked "kept=in memory": they are not written to the log, and are
 lost when the leader changes.`,
 		Example: "  runink audit --limit 20\n  runink audit --action identity.join -o json",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			req.NewestFirst = !oldest
-			resp, err := v1.NewAuditServiceClient(api).List(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+			return emitReply(c, v1.NewAuditServiceClient(c).List, req, func(w io.Writer, resp *v1.ListAuditResponse) {
 				row(w, "INDEX", "TIME", "PRINCIPAL", "ACTION", "OUTCOME", "DETAIL")
 				for _, e := range resp.GetEntries() {
 					row(w, e.GetIndex(), formatTime(e.GetTime()), e.GetPrincipal(), e.GetAction(), e.GetOutcome(), formatLabels(e.GetDetail()))

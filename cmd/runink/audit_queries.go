@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newAuditQueriesCmd() *cobra.Command {
@@ -18,13 +17,9 @@ func newAuditQueriesCmd() *cobra.Command {
 		Long: `Show the statements that have read a herd's tables through runink sql --listen, newest first, with the versions
 that they read. Strings and numbers are replaced with ?. This requires the admin role.`,
 		Example: "  runink audit queries analytics --limit 20",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Herd = args[0]
-			resp, err := v1.NewQueryServiceClient(api).Log(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Herd = c.args[0]
+			return emitReply(c, v1.NewQueryServiceClient(c).Log, req, func(w io.Writer, resp *v1.QueryLogResponse) {
 				row(w, "NUMBER", "TIME", "PRINCIPAL", "TABLES", "STATEMENT")
 				for _, q := range resp.GetQueries() {
 					row(w, q.GetNumber(), formatTime(q.GetTime()), q.GetPrincipal(), formatQueriedTables(q.GetTables()), q.GetStatement())
@@ -35,8 +30,7 @@ that they read. Strings and numbers are replaced with ?. This requires the admin
 	addClientFlags(c)
 	c.Flags().Int32Var(&req.Limit, "limit", 100, "maximum number of records, up to 1000")
 	c.Flags().Uint64Var(&req.Before, "before", 0, "only records before this number")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func formatQueriedTables(tables []*v1.QueriedTable) string {

@@ -1,29 +1,24 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
 
 func newAuthCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "auth", Short: "Manage single sign-on, role bindings (RBAC) and sessions",
 		Long: `Users log in through one OpenID Connect provider. Permissions use role-based access control (RBAC):
 each of the provider's groups can be bound to a role in a herd, or to the cluster-wide operator role.
 A change to a user's groups takes effect within 30 minutes, when the session is renewed.`,
 		Example: `  runink auth provider set --issuer https://login.example.com --client runink
   runink auth bind --group data-eng --role runner --herd analytics`,
-	}
-	addClientFlags(c)
-	c.AddCommand(newAuthProviderCmd(), newAuthBindCmd(), newAuthUnbindCmd(), newAuthBindingsCmd(), newAuthSessionsCmd(), newAuthRevokeCmd(), newAuthCanICmd(), newAuthWhoCanCmd())
-	return c
+	}, newAuthProviderCmd(), newAuthBindCmd(), newAuthUnbindCmd(), newAuthBindingsCmd(), newAuthSessionsCmd(), newAuthRevokeCmd(), newAuthCanICmd(), newAuthWhoCanCmd())
 }
 
 func newAuthProviderCmd() *cobra.Command {
@@ -43,9 +38,9 @@ allowing either any port or ports 7470 to 7472. "runink login --device" requires
 Sessions longer than 12 hours require refresh tokens.`,
 		Example: `  runink auth provider set --issuer https://login.example.com --client runink
   runink auth provider set --issuer https://login.example.com --client runink --groups-claim roles --ca company.pem`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if provider.Issuer == "" {
-				return errs.E(errs.Invalid, c.CommandPath(), "a value is required").WithField("--issuer").WithHint("to remove the provider, run `runink auth provider remove`")
+				return missingFlag(c.CommandPath(), "--issuer").WithHint("to remove the provider, run `runink auth provider remove`")
 			}
 			var err error
 			if provider.Ca, err = readCAFile(c, ca); err != nil {
@@ -59,10 +54,10 @@ Sessions longer than 12 hours require refresh tokens.`,
 				}
 				req.ClientSecret = strings.TrimSpace(string(text))
 			}
-			if _, err := v1.NewLoginServiceClient(api).SetProvider(c.Context(), req); err != nil {
+			if err := invoke(c, v1.NewLoginServiceClient(c).SetProvider, req); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "users with accounts at %s can now log in\n", provider.Issuer)
+			printf(c, "users with accounts at %s can now log in\n", provider.Issuer)
 			return nil
 		}),
 	}
@@ -73,28 +68,21 @@ Sessions longer than 12 hours require refresh tokens.`,
 	put.Flags().StringVar(&provider.NameClaim, "name-claim", "", "claim that contains the user's name (default: email)")
 	put.Flags().StringVar(&provider.GroupsClaim, "groups-claim", "", "claim that contains the user's groups (default: groups)")
 	put.Flags().StringVar(&ca, "ca", "", "PEM `FILE` with the CA that signed the provider's certificate (default: public root CAs)")
-	get := &cobra.Command{
+	get := withOutputFlag(&cobra.Command{
 		Use: "get", Short: "Show the OpenID Connect provider", Args: cobra.NoArgs, Example: "  runink auth provider get",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			p, err := v1.NewLoginServiceClient(api).GetProvider(c.Context(), &v1.GetProviderRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, p, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewLoginServiceClient, v1.LoginServiceClient.GetProvider, &v1.GetProviderRequest{},
+			func(w io.Writer, p *v1.LoginProvider) {
 				row(w, "ISSUER", "CLIENT", "SCOPES", "NAME", "GROUPS")
 				if p.GetIssuer() != "" {
 					row(w, p.GetIssuer(), p.GetClientId(), strings.Join(p.GetScopes(), ","), p.GetNameClaim(), p.GetGroupsClaim())
 				}
-			})
-		}),
-	}
-	addOutputFlag(get)
+			}),
+	})
 	remove := &cobra.Command{
 		Use: "remove", Short: "Remove the provider and disable login", Args: cobra.NoArgs, Example: "  runink auth provider remove",
 		Long: "Remove the OpenID Connect provider. Existing sessions remain valid until they are due for renewal.\nUse `runink auth revoke` to end a session immediately.",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			_, err := v1.NewLoginServiceClient(api).SetProvider(c.Context(), &v1.SetProviderRequest{Provider: &v1.LoginProvider{}})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewLoginServiceClient(c).SetProvider, &v1.SetProviderRequest{Provider: &v1.LoginProvider{}})
 		}),
 	}
 	c.AddCommand(put, get, remove)
@@ -107,12 +95,11 @@ func newAuthBindCmd() *cobra.Command {
 		Use: "bind --group GROUP --role ROLE", Short: "Bind a group to a role", Args: cobra.NoArgs,
 		Example: `  runink auth bind --group data-eng --role runner --herd analytics
   runink auth bind --group platform --role operator`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if req.Role == "" {
-				return errs.E(errs.Invalid, c.CommandPath(), "a value is required").WithField("--role").WithHint("specify viewer, runner, admin or operator")
+				return missingFlag(c.CommandPath(), "--role").WithHint("specify viewer, runner, admin or operator")
 			}
-			_, err := v1.NewLoginServiceClient(api).Bind(c.Context(), req)
-			return err
+			return invoke(c, v1.NewLoginServiceClient(c).Bind, req)
 		}),
 	}
 	c.Flags().StringVar(&req.Group, "group", "", "group name, as reported by the provider")
@@ -126,9 +113,8 @@ func newAuthUnbindCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "unbind --group GROUP", Short: "Remove a group's role binding", Args: cobra.NoArgs,
 		Example: "  runink auth unbind --group data-eng --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			_, err := v1.NewLoginServiceClient(api).Bind(c.Context(), req)
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewLoginServiceClient(c).Bind, req)
 		}),
 	}
 	c.Flags().StringVar(&req.Group, "group", "", "group name, as reported by the provider")
@@ -137,51 +123,36 @@ func newAuthUnbindCmd() *cobra.Command {
 }
 
 func newAuthBindingsCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "bindings", Short: "List role bindings", Args: cobra.NoArgs, Example: "  runink auth bindings",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewLoginServiceClient(api).ListBindings(c.Context(), &v1.ListBindingsRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewLoginServiceClient, v1.LoginServiceClient.ListBindings, &v1.ListBindingsRequest{},
+			func(w io.Writer, resp *v1.ListBindingsResponse) {
 				row(w, "GROUP", "ROLE", "HERD")
 				for _, b := range resp.GetBindings() {
 					row(w, b.GetGroup(), b.GetRole(), b.GetHerd())
 				}
-			})
-		}),
-	}
-	addOutputFlag(c)
-	return c
+			}),
+	})
 }
 
 func newAuthSessionsCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "sessions", Short: "List your login sessions, or all sessions if you are an operator", Args: cobra.NoArgs, Example: "  runink auth sessions",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewLoginServiceClient(api).ListSessions(c.Context(), &v1.ListSessionsRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewLoginServiceClient, v1.LoginServiceClient.ListSessions, &v1.ListSessionsRequest{},
+			func(w io.Writer, resp *v1.ListSessionsResponse) {
 				row(w, "ID", "NAME", "MAY", "WITH", "SINCE", "EXPIRES")
 				for _, s := range resp.GetSessions() {
 					row(w, s.GetId(), s.GetName(), rolesOf(s), s.GetClient(), formatTime(s.GetCreated()), formatTime(s.GetExpires()))
 				}
-			})
-		}),
-	}
-	addOutputFlag(c)
-	return c
+			}),
+	})
 }
 
 func newAuthRevokeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke SESSION", Short: "Revoke a login session immediately", Args: exactArgs(1, "SESSION"), Example: "  runink auth revoke 3kq7m2xa",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewLoginServiceClient(api).RevokeSession(c.Context(), &v1.RevokeSessionRequest{Id: args[0]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewLoginServiceClient(c).RevokeSession, &v1.RevokeSessionRequest{Id: c.args[0]})
 		}),
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 // methodArgs accepts either VERB KIND or SERVICE/METHOD.
@@ -25,13 +24,9 @@ func newAuthCanICmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "can-i VERB KIND", Short: "Check whether you are allowed to call an API method", Args: methodArgs,
 		Example: "  runink auth can-i submit run --herd analytics\n  runink auth can-i NodeService/Drain",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Method = strings.Join(args, " ")
-			resp, err := v1.NewIdentityServiceClient(api).CanI(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Method = strings.Join(c.args, " ")
+			return emitReply(c, v1.NewIdentityServiceClient(c).CanI, req, func(w io.Writer, resp *v1.CanIResponse) {
 				if resp.GetAllowed() {
 					row(w, "yes")
 					return
@@ -41,8 +36,7 @@ func newAuthCanICmd() *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&req.Herd, "herd", "", "herd to check")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newAuthWhoCanCmd() *cobra.Command {
@@ -52,13 +46,9 @@ func newAuthWhoCanCmd() *cobra.Command {
 		Long: `List the operators, groups, service accounts and API keys whose role allows an API method.
 Herd admins see only the operators and the members of their own herds.`,
 		Example: "  runink auth who-can submit run --herd analytics\n  runink auth who-can NodeService/Drain",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Method = strings.Join(args, " ")
-			resp, err := v1.NewIdentityServiceClient(api).WhoCan(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Method = strings.Join(c.args, " ")
+			return emitReply(c, v1.NewIdentityServiceClient(c).WhoCan, req, func(w io.Writer, resp *v1.WhoCanResponse) {
 				fmt.Fprintf(w, "These roles may call %s: %s\n\n", resp.GetMethod(), strings.Join(resp.GetRoles(), ", "))
 				row(w, "KIND", "NAME", "ROLE", "HERD")
 				for _, h := range resp.GetHolders() {
@@ -68,6 +58,5 @@ Herd admins see only the operators and the members of their own herds.`,
 		}),
 	}
 	c.Flags().StringVar(&req.Herd, "herd", "", "herd to check")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

@@ -29,7 +29,7 @@ type backfillFlags struct {
 
 func newBackfillCmd() *cobra.Command {
 	f := &backfillFlags{}
-	c := newScheduleActionCmd("backfill", "Run a range of a pipeline's partitions", func(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+	c := newScheduleActionCmd("backfill", "Run a range of a pipeline's partitions", func(c command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
 		if f.stops {
 			return stopBackfill(c, cl, s)
 		}
@@ -54,15 +54,14 @@ on them. Follow them with "runink schedule partitions". On a terminal, the comma
 		c.MarkFlagsMutuallyExclusive("stop", name)
 	}
 	addClientFlags(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
-func (f *backfillFlags) start(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+func (f *backfillFlags) start(c command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
 	req := &f.req
 	needsRange := !req.OnlyFailed && !req.OnlyStale
 	if f.partition != "" && req.From+req.To != "" || f.partition == "" && needsRange && (req.From == "" || req.To == "") {
-		return errs.E(errs.Invalid, c.CommandPath(), "name either one partition or a range").WithHint("pass --partition 2026-03-10, --from 2026-03-01 --to 2026-03-31, --failed or --stale")
+		return badInput(c, "name either one partition or a range").WithHint("pass --partition 2026-03-10, --from 2026-03-01 --to 2026-03-31, --failed or --stale")
 	}
 	req.Herd, req.Name, req.From, req.To = s.Herd, s.Name, cmp.Or(f.partition, req.From), cmp.Or(f.partition, req.To)
 	resp, err := f.request(c, cl)
@@ -70,10 +69,10 @@ func (f *backfillFlags) start(c *cobra.Command, cl v1.ScheduleServiceClient, s *
 		return withRangeFlag(err, f.partition != "")
 	}
 	if s.State != "active" {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: the schedule is %s, so nothing runs before `runink schedule resume %s`\n", s.State, s.Name)
+		eprintf(c, "warning: the schedule is %s, so nothing runs before `runink schedule resume %s`\n", s.State, s.Name)
 	}
 	if resp.InOrder && req.Parallel > 1 {
-		fmt.Fprintf(c.ErrOrStderr(), "note: %s reads its own output, so its partitions run one at a time\n", s.Name)
+		eprintf(c, "note: %s reads its own output, so its partitions run one at a time\n", s.Name)
 	}
 	err = emit(c, resp, func(w io.Writer) { fmt.Fprintln(w, describeBackfill(s.Name, resp)) })
 	if err != nil || !f.wait || f.dryRun || resp.Partitions == 0 {
@@ -83,7 +82,7 @@ func (f *backfillFlags) start(c *cobra.Command, cl v1.ScheduleServiceClient, s *
 }
 
 // request starts the backfill, unless this is a dry run or the user declines.
-func (f *backfillFlags) request(c *cobra.Command, cl v1.ScheduleServiceClient) (*v1.BackfillResponse, error) {
+func (f *backfillFlags) request(c command, cl v1.ScheduleServiceClient) (*v1.BackfillResponse, error) {
 	if f.dryRun {
 		return cl.PreviewBackfill(c.Context(), &f.req)
 	}
@@ -99,11 +98,11 @@ func (f *backfillFlags) request(c *cobra.Command, cl v1.ScheduleServiceClient) (
 	return cl.Backfill(c.Context(), &f.req)
 }
 
-func confirmBackfill(c *cobra.Command, name string, preview *v1.BackfillResponse) error {
+func confirmBackfill(c command, name string, preview *v1.BackfillResponse) error {
 	if preview.Partitions <= 1 {
 		return nil
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "%s\nStart them? [yes/no] ", describeBackfill(name, preview))
+	eprintf(c, "%s\nStart them? [yes/no] ", describeBackfill(name, preview))
 	line, err := bufio.NewReader(c.InOrStdin()).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return errs.E(errs.Invalid, "backfill", "%w", err)
@@ -121,12 +120,8 @@ func describeBackfill(name string, r *v1.BackfillResponse) string {
 	return fmt.Sprintf("partitions of %s to run, from %s to %s: %d", name, r.First, r.Last, r.Partitions)
 }
 
-func stopBackfill(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
-	resp, err := cl.StopBackfill(c.Context(), &v1.StopBackfillRequest{Herd: s.Herd, Name: s.Name})
-	if err != nil {
-		return err
-	}
-	return emit(c, resp, func(w io.Writer) {
+func stopBackfill(c command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+	return emitReply(c, cl.StopBackfill, &v1.StopBackfillRequest{Herd: s.Herd, Name: s.Name}, func(w io.Writer, resp *v1.StopBackfillResponse) {
 		fmt.Fprintf(w, "partitions of %s that no longer run: %d\n", s.Name, resp.Withdrawn)
 		if resp.Running > 0 {
 			fmt.Fprintf(w, "already running: %d; `runink stop RUN` ends a run\n", resp.Running)
@@ -183,14 +178,14 @@ func awaitBackfill(ctx context.Context, log io.Writer, cl v1.ScheduleServiceClie
 
 func newSchedulePartitionsCmd() *cobra.Command {
 	req := &v1.ListSchedulePartitionsRequest{}
-	c := newScheduleActionCmd("partitions", "List the partitions that have run or are due", func(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+	c := newScheduleActionCmd("partitions", "List the partitions that have run or are due", func(c command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
 		req.Herd, req.Name = s.Herd, s.Name
 		resp, err := cl.ListPartitions(c.Context(), req)
 		if err != nil {
 			return withRangeFlag(err, false)
 		}
 		if resp.Omitted > 0 {
-			fmt.Fprintf(c.ErrOrStderr(), "note: %d earlier partitions are not shown; raise --limit, or pass --to\n", resp.Omitted)
+			eprintf(c, "note: %d earlier partitions are not shown; raise --limit, or pass --to\n", resp.Omitted)
 		}
 		return emit(c, resp, func(w io.Writer) {
 			row(w, "PARTITION", "STATE", "LAST RUN", "REASON")
@@ -209,6 +204,5 @@ func newSchedulePartitionsCmd() *cobra.Command {
 	fl.StringVar(&req.From, "from", "", "first partition, by its name or a date")
 	fl.StringVar(&req.To, "to", "", "last partition, by its name or a date")
 	fl.Int32Var(&req.Limit, "limit", 100, "list only this many of the latest, up to 10000")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

@@ -49,8 +49,7 @@ same digest. The bundle is the only file written to your directory.`,
 	c.Flags().StringVar(&scenario, "scenario", "", "scenario to build, if the file has more than one")
 	addTargetFlag(c)
 	addArchFlag(c, &archs)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func addArchFlag(c *cobra.Command, archs *[]string) {

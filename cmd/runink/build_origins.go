@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/connect"
@@ -43,7 +42,7 @@ func recordOrigins(ctx context.Context, stderr io.Writer, p *plan.Plan, secrets 
 		}
 		if err != nil && ctx.Err() == nil {
 			fmt.Fprintf(stderr, "warning: PII marks do not reach source %s through views or partitions, because its server could not be inspected: %s\n",
-				b.Name, clibase.AppendEscaped(nil, []byte(err.Error()), ""))
+				b.Name, sanitize(err.Error()))
 		}
 	}
 }

@@ -9,22 +9,18 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/dataset"
 )
 
 func newCatalogCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "catalog", Short: "Search and document datasets in the data catalog",
 		Long: `The catalog lists the datasets that runs have read or written, and those reported by other tools.
 It tracks their columns and schema versions. Users can add owners, descriptions, tags and glossary terms.
 Dataset names have the form HERD/URI.`,
 		Example: "  runink catalog search customer email",
-	}
-	addClientFlags(c)
-	c.AddCommand(newCatalogSearchCmd(), newCatalogGetCmd(), newCatalogSetCmd(), newCatalogQualityCmd(), newCatalogImportCmd(), newCatalogExportCmd(),
+	}, newCatalogSearchCmd(), newCatalogGetCmd(), newCatalogSetCmd(), newCatalogQualityCmd(), newCatalogImportCmd(), newCatalogExportCmd(),
 		newCatalogDeleteCmd(), newCatalogTermCmd())
-	return c
 }
 
 func newCatalogSearchCmd() *cobra.Command {
@@ -34,13 +30,9 @@ func newCatalogSearchCmd() *cobra.Command {
 		Long: `List the datasets that match every WORD, best match first. Matching is case-insensitive and includes
 partial words. Without arguments, list all datasets in the herds that you can view.`,
 		Example: "  runink catalog search customer email\n  runink catalog search --pii --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Query = strings.Join(args, " ")
-			found, err := v1.NewCatalogServiceClient(api).Search(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, found, func(w io.Writer) {
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Query = strings.Join(c.args, " ")
+			return emitReply(c, v1.NewCatalogServiceClient(c).Search, req, func(w io.Writer, found *v1.SearchCatalogResponse) {
 				row(w, "DATASET", "OWNER", "TAGS", "MATCHING COLUMNS", "DESCRIPTION")
 				for _, d := range found.GetDatasets() {
 					text, _, _ := strings.Cut(d.GetDescription(), "\n")
@@ -63,8 +55,7 @@ partial words. Without arguments, list all datasets in the herds that you can vi
 	f.BoolVar(&req.Pii, "pii", false, "only datasets with an unmasked pii column")
 	f.Int32Var(&req.Limit, "limit", 0, "maximum number of datasets to show, up to 1000 (default 50)")
 	f.Int32Var(&req.Offset, "offset", 0, "number of matches to skip")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func joinWithCommas(list []string) string { return strings.Join(list, ", ") }
@@ -74,38 +65,28 @@ func newCatalogGetCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "get HERD/URI", Short: "Show a dataset's columns, versions, writers and readers", Args: exactArgs(1, "one dataset (HERD/URI)"),
 		Example: "  runink catalog get analytics/file://out/orders.csv",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Name = args[0]
-			d, err := v1.NewCatalogServiceClient(api).Get(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, d, func(w io.Writer) { printDataset(w, d) })
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Name = c.args[0]
+			return emitReply(c, v1.NewCatalogServiceClient(c).Get, req, printDataset)
 		}),
 	}
 	c.Flags().Int32Var(&req.Version, "version", 0, "schema version to show (default: current version)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func printDataset(w io.Writer, d *v1.CatalogDataset) {
 	row(w, "dataset", d.GetName())
-	for _, line := range [][2]string{
+	printFacts(w, [][2]string{
 		{"deprecated", d.GetDeprecated()},
 		{"owner", d.GetOwner()},
 		{"description", strings.Join(strings.Fields(d.GetDescription()), " ")},
 		{"tags", joinWithCommas(d.GetTags())},
 		{"terms", joinWithCommas(d.GetTerms())},
 		{"last seen", formatTime(d.GetSeen())},
-	} {
-		if line[1] != "" {
-			row(w, line[0], line[1])
-		}
-	}
+	})
 	printHeader := func(i int, titles ...any) {
 		if i == 0 {
-			fmt.Fprintln(w)
-			row(w, titles...)
+			nextTable(w, titles...)
 		}
 	}
 	for i, c := range d.GetColumns() {
@@ -152,7 +133,7 @@ With --column, the description, tags and terms apply to that column.`,
 		Example: `  runink catalog set analytics/file://out/orders.csv --owner sales-data --description 'Paid orders' --tag gold
   runink catalog set analytics/file://out/orders.csv --column total --term 'net revenue'
   runink catalog set analytics/file://out/orders.csv --deprecated 'Use out/orders_v2.csv.'`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			flagIfSet := func(flag string) *string {
 				if f := c.Flags().Lookup(flag); f.Changed {
 					return new(f.Value.String())
@@ -160,18 +141,14 @@ With --column, the description, tags and terms apply to that column.`,
 				return nil
 			}
 			edit.Description = flagIfSet("description")
-			req := &v1.SetCatalogRequest{Name: args[0], Owner: flagIfSet("owner"), Deprecated: flagIfSet("deprecated"), Edits: []*v1.CatalogEdit{edit}}
+			req := &v1.SetCatalogRequest{Name: c.args[0], Owner: flagIfSet("owner"), Deprecated: flagIfSet("deprecated"), Edits: []*v1.CatalogEdit{edit}}
 			switch datasetLevel := req.Owner != nil || req.Deprecated != nil; {
 			case datasetLevel && edit.Column != "":
 				return badUsage(c, "--owner and --deprecated apply to the whole dataset and cannot be combined with --column")
 			case !datasetLevel && edit.Description == nil && len(edit.AddTags)+len(edit.RemoveTags)+len(edit.AddTerms)+len(edit.RemoveTerms) == 0:
 				return badUsage(c, "nothing to change: specify at least one field")
 			}
-			d, err := v1.NewCatalogServiceClient(api).Set(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, d, func(w io.Writer) { printDataset(w, d) })
+			return emitReply(c, v1.NewCatalogServiceClient(c).Set, req, printDataset)
 		}),
 	}
 	f := c.Flags()
@@ -183,8 +160,7 @@ With --column, the description, tags and terms apply to that column.`,
 	f.StringSliceVar(&edit.RemoveTags, "remove-tag", nil, "tags to remove")
 	f.StringSliceVar(&edit.AddTerms, "term", nil, "glossary terms to add")
 	f.StringSliceVar(&edit.RemoveTerms, "remove-term", nil, "glossary terms to remove")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newCatalogQualityCmd() *cobra.Command {
@@ -192,13 +168,9 @@ func newCatalogQualityCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "quality HERD/URI", Short: "Show the results of a dataset's quality rules, newest first", Args: exactArgs(1, "one dataset (HERD/URI)"),
 		Example: "  runink catalog quality analytics/file://out/orders.csv",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Name = args[0]
-			q, err := v1.NewCatalogServiceClient(api).Quality(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, q, func(w io.Writer) {
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Name = c.args[0]
+			return emitReply(c, v1.NewCatalogServiceClient(c).Quality, req, func(w io.Writer, q *v1.CatalogQualityResponse) {
 				row(w, "TIME", "CHECKED BY", "RUN", "RULE", "COLUMN", "RESULT", "MEASURED", "EXPECTED")
 				for _, r := range q.GetRuns() {
 					for _, a := range r.GetAssertions() {
@@ -209,8 +181,7 @@ func newCatalogQualityCmd() *cobra.Command {
 		}),
 	}
 	c.Flags().Int32Var(&req.Limit, "limit", 0, "maximum number of runs to show, up to 100 (default 20)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newCatalogDeleteCmd() *cobra.Command {
@@ -219,9 +190,8 @@ func newCatalogDeleteCmd() *cobra.Command {
 		Long: `Remove a dataset's descriptions, versions, writers and readers from the catalog. No data or runs are
 deleted. The next run that uses the dataset adds it to the catalog again.`,
 		Example: "  runink catalog delete analytics/file://out/unused.csv",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewCatalogServiceClient(api).Delete(c.Context(), &v1.DeleteCatalogRequest{Name: args[0]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewCatalogServiceClient(c).Delete, &v1.DeleteCatalogRequest{Name: c.args[0]})
 		}),
 	}
 }

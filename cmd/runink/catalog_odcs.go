@@ -13,8 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/clibase"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -64,16 +62,16 @@ schemas, select one with FILE#SCHEMA.
 
 Files written by "runink catalog export" include the dataset name; other files require --dataset.`,
 		Example: "  runink catalog import orders.odcs.yaml --dataset analytics/file://out/orders.csv",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			d, err := readODCS(args[0])
+		RunE: withAPI(func(c *clusterCmd) error {
+			d, err := readODCS(c.args[0])
 			if err != nil {
 				return err
 			}
 			if d.Name = cmp.Or(name, d.Name); d.Name == "" {
-				return errs.E(errs.Invalid, c.CommandPath(), "the contract does not specify a dataset name").WithField("--dataset").WithHint("add --dataset HERD/URI")
+				return badInput(c, "the contract does not specify a dataset name").WithField("--dataset").WithHint("add --dataset HERD/URI")
 			}
 			a := d.About
-			res, err := v1.NewCatalogServiceClient(api).Import(c.Context(), &v1.ImportCatalogRequest{Contract: filepath.Base(args[0]), Dataset: &v1.CatalogDataset{
+			res, err := v1.NewCatalogServiceClient(c).Import(c.Context(), &v1.ImportCatalogRequest{Contract: filepath.Base(c.args[0]), Dataset: &v1.CatalogDataset{
 				Name: d.Name, Owner: a.Owner, Description: a.Description, Tags: a.Tags, Terms: a.Terms, Deprecated: a.Deprecated,
 				Columns: dataset.Columns(d.Fields, a.Columns),
 			}})
@@ -89,8 +87,7 @@ Files written by "runink catalog export" include the dataset name; other files r
 		}),
 	}
 	c.Flags().StringVar(&name, "dataset", "", "dataset name (`HERD/URI`)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newCatalogExportCmd() *cobra.Command {
@@ -100,9 +97,9 @@ func newCatalogExportCmd() *cobra.Command {
 		Long: `Print a dataset's columns, descriptions, owner, tags and terms, along with the quality rules of the
 pipeline that writes it. If no pipeline writes the dataset, the rules come from a pipeline that reads it.`,
 		Example: "  runink catalog export analytics/file://out/orders.csv | tee exported.odcs.yaml",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Name, req.QualityRules = args[0], req.Version == 0
-			d, err := v1.NewCatalogServiceClient(api).Get(c.Context(), req)
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Name, req.QualityRules = c.args[0], req.Version == 0
+			d, err := v1.NewCatalogServiceClient(c).Get(c.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -113,8 +110,8 @@ pipeline that writes it. If no pipeline writes the dataset, the rules come from 
 			q := d.GetQuality()
 			out.Pipeline, out.Rules = q.GetBy().GetName(), dataset.StatedRules(q.GetRules())
 			if q.GetUnknown() {
-				fmt.Fprintf(c.ErrOrStderr(), "warning: the contract has no quality rules because the last run of pipeline %s was deleted; run the pipeline and export again\n",
-					clibase.AppendEscaped(nil, []byte(out.Pipeline), ""))
+				eprintf(c, "warning: the contract has no quality rules because the last run of pipeline %s was deleted; run the pipeline and export again\n",
+					sanitize(out.Pipeline))
 			}
 			text, err := odcs.Export(out, int(d.GetVersion()), dataset.NativeType)
 			if err == nil {

@@ -3,13 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
-	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/plan"
 )
@@ -37,10 +35,10 @@ func warnOfChanges(c *cobra.Command, plans []*plan.Plan) {
 	}
 	warnings, err := checkCatalog(c, plans)
 	for _, w := range warnings {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", clibase.AppendEscaped(nil, []byte(w), ""))
+		eprintf(c, "warning: %s\n", sanitize(w))
 	}
 	if err != nil {
-		fmt.Fprintf(c.ErrOrStderr(), "note: cannot check the catalog for breaking changes (use --offline to skip the check): %v\n", err)
+		eprintf(c, "note: cannot check the catalog for breaking changes (use --offline to skip the check): %v\n", err)
 	}
 }
 

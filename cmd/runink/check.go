@@ -32,9 +32,7 @@ in JSON output). The exit status is 2 if there are errors.`,
 		Example: `  runink check flights.dsl
   runink check -o json flights.dsl | jq '.diagnostics[].message'`,
 		Args: cobra.MinimumNArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			return check(c, args)
-		},
+		RunE: check,
 	}
 	addOutputFlag(c)
 	addTargetFlag(c)
@@ -43,10 +41,7 @@ in JSON output). The exit status is 2 if there are errors.`,
 
 // check compiles each file or project. It prints diagnostics to stderr, or writes all of them to stdout as JSON or YAML.
 func check(c *cobra.Command, paths []string) error {
-	format, err := c.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
+	format := outputForm(c)
 	type finding struct {
 		Path string `json:"path"` // the .dsl file as given, or the project's runink.yaml; positions start at its directory
 		lang.Diagnostic
@@ -74,7 +69,7 @@ func check(c *cobra.Command, paths []string) error {
 		}
 		r.report()
 		if !r.diags.HasErrors() {
-			fmt.Fprintln(c.OutOrStdout(), strings.Join(r.summaries, "\n"))
+			printLine(c, strings.Join(r.summaries, "\n"))
 		}
 	}
 	if format != "table" {

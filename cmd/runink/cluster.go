@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,7 +17,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/bootstrap"
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 	"github.com/runink/runink/internal/plan"
@@ -83,8 +83,8 @@ func userName() string {
 	return "operator"
 }
 
-// checkOperator rejects an operator name that cannot be used in a certificate.
-func checkOperator(op, name, field string) error {
+// checkDNSLabel rejects the name of a cluster or an operator if it cannot be used in a certificate.
+func checkDNSLabel(op, name, field string) error {
 	if !plan.IsDNSLabel(name) {
 		return errs.E(errs.Invalid, op, "%q is not a DNS label", name).WithField(field).WithHint("use 1 to 63 characters from a-z, 0-9 and -")
 	}
@@ -93,10 +93,7 @@ func checkOperator(op, name, field string) error {
 
 func clusterInit(c *cobra.Command, name, operator string, timeScale retry.Scale, nodeAddresses map[string]string) error {
 	const op = "cluster init"
-	if !plan.IsDNSLabel(name) {
-		return errs.E(errs.Invalid, op, "%q is not a DNS label", name).WithField("NAME").WithHint("use 1 to 63 characters from a-z, 0-9 and -")
-	}
-	if err := checkOperator(op, operator, "--operator"); err != nil {
+	if err := cmp.Or(checkDNSLabel(op, name, "NAME"), checkDNSLabel(op, operator, "--operator")); err != nil {
 		return err
 	}
 	cfg, err := clientconfig.Load()
@@ -199,18 +196,18 @@ func clusterBootstrap(c *cobra.Command, node, fingerprint string, force bool, fl
 		defer recovery.Backup.Close()
 	}
 	if fingerprint != "" && !nodecfg.IsPin(fingerprint) {
-		return errs.E(errs.Invalid, op, "%q is not \"sha256:\" followed by 64 hexadecimal digits", fingerprint).WithField("--fingerprint").
+		return badFingerprint(op, "--fingerprint", fingerprint).
 			WithHint("copy the full fingerprint from the console of %s, or omit the flag to confirm it interactively", node)
 	}
-	cfg, name, cc, err := loadContext(c)
+	cc, err := loadContext(c)
 	if err != nil {
 		return err
 	}
-	addrs, err := addressesOf(c, cc)
+	addrs, err := addressesOf(c, cc.Context)
 	if err != nil {
 		return err
 	}
-	resp, err := bootstrap.Run(c.Context(), cfg, name, bootstrap.Options{
+	resp, err := bootstrap.Run(c.Context(), cc.cfg, cc.name, bootstrap.Options{
 		Node: node, Addresses: addrs, Fingerprint: fingerprint, Force: force, Recovery: recovery, Log: clientLog(c),
 		Confirm: func(addr string) (string, error) { return askFingerprint(c, node, addr) },
 	})
@@ -218,9 +215,9 @@ func clusterBootstrap(c *cobra.Command, node, fingerprint string, force bool, fl
 		return err
 	}
 	if recovery != nil {
-		return finishRecovery(c, recovery, cfg, name, cc, node)
+		return finishRecovery(c, cc, recovery, node)
 	}
-	fmt.Fprintf(c.OutOrStdout(), `Bootstrapped cluster %s on %s.
+	printf(c, `Bootstrapped cluster %s on %s.
   id            %s
   recovery key  %s
 
@@ -252,7 +249,7 @@ func askFingerprint(c *cobra.Command, node, addr string) (string, error) {
 		return "", errs.E(errs.Unauthenticated, op, "the machine did not present a certificate")
 	}
 	fp := pki.CertFingerprint(t.ConnectionState().PeerCertificates[0])
-	fmt.Fprintf(c.OutOrStdout(), "The machine at %s has the key fingerprint\n\n  %s\n\nDoes the console of %s show the same fingerprint? [yes/no] ", addr, fp, node)
+	printf(c, "The machine at %s has the key fingerprint\n\n  %s\n\nDoes the console of %s show the same fingerprint? [yes/no] ", addr, fp, node)
 	line, err := bufio.NewReader(c.InOrStdin()).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", errs.E(errs.Invalid, op, "%w", err)
@@ -294,12 +291,12 @@ func newClusterStatusCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "status", Short: "Show the leader, quorum and node count", Args: cobra.NoArgs,
 		Example: "  runink cluster status\n  runink cluster status --stale -o json",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			req := &v1.ClusterStatusRequest{}
 			if stale {
 				req.Consistency = v1.Consistency_CONSISTENCY_STALE
 			}
-			st, err := v1.NewClusterServiceClient(api).Status(c.Context(), req)
+			st, err := v1.NewClusterServiceClient(c).Status(c.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -315,9 +312,7 @@ func newClusterStatusCmd() *cobra.Command {
 				if e := st.GetLastEntry(); e != nil {
 					row(w, "last entry", fmt.Sprintf("term %d, index %d", e.Term, e.Index))
 				}
-				if st.GetRebuilding() != "" {
-					row(w, "damaged", st.GetRebuilding())
-				}
+				optionalRow(w, "damaged", st.GetRebuilding())
 				row(w, "keys at rest", st.GetKekProtection())
 				row(w, "secrets", describeSealingKey(st))
 				row(w, "state version", describeStateVersion(st))
@@ -325,29 +320,21 @@ func newClusterStatusCmd() *cobra.Command {
 		}),
 	}
 	c.Flags().BoolVar(&stale, "stale", false, "allow a stale response from any control node instead of the leader")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newClusterMembersCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "members", Short: "List the control nodes in the quorum", Args: cobra.NoArgs,
 		Example: "  runink cluster members",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewClusterServiceClient(api).ListMembers(c.Context(), &v1.ListMembersRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewClusterServiceClient, v1.ClusterServiceClient.ListMembers, &v1.ListMembersRequest{},
+			func(w io.Writer, resp *v1.ListMembersResponse) {
 				row(w, "NODE", "ADDRESS", "VOTER", "LEADER", "REPLICA")
 				for _, m := range resp.GetMembers() {
 					row(w, m.GetNode(), m.GetAddress(), m.GetVoter(), m.GetLeader(), m.GetRaftId())
 				}
-			})
-		}),
-	}
-	addOutputFlag(c)
-	return c
+			}),
+	})
 }
 
 func newClusterRemoveMemberCmd() *cobra.Command {
@@ -355,9 +342,8 @@ func newClusterRemoveMemberCmd() *cobra.Command {
 		Use: "remove-member NODE", Short: "Remove a control node from the quorum", Args: exactArgs(1, "NODE"),
 		Long:    "Remove a control node from the quorum. The node remains in the cluster; use `runink node remove` to\nremove it completely.",
 		Example: "  runink cluster remove-member n3",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewClusterServiceClient(api).RemoveMember(c.Context(), &v1.RemoveMemberRequest{Node: args[0]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewClusterServiceClient(c).RemoveMember, &v1.RemoveMemberRequest{Node: c.args[0]})
 		}),
 	}
 }
@@ -366,26 +352,13 @@ func newClusterTransferCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "transfer-leadership [NODE]", Short: "Transfer leadership to another control node", Args: cobra.MaximumNArgs(1),
 		Example: "  runink cluster transfer-leadership n2",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			req := &v1.TransferLeadershipRequest{}
-			if len(args) > 0 {
-				req.Node = args[0]
+			if len(c.args) > 0 {
+				req.Node = c.args[0]
 			}
-			_, err := v1.NewClusterServiceClient(api).TransferLeadership(c.Context(), req)
-			return err
+			return invoke(c, v1.NewClusterServiceClient(c).TransferLeadership, req)
 		}),
-	}
-}
-
-// withAPI wraps fn as a RunE function that connects to the cluster first and closes the connection afterwards.
-func withAPI(fn func(c *cobra.Command, api *apiclient.Client, args []string) error) func(*cobra.Command, []string) error {
-	return func(c *cobra.Command, args []string) error {
-		api, err := dialAPI(c)
-		if err != nil {
-			return err
-		}
-		defer api.Close()
-		return fn(c, api, args)
 	}
 }
 
@@ -395,6 +368,16 @@ func exactArgs(n int, names string) cobra.PositionalArgs {
 		if len(args) == n {
 			return nil
 		}
-		return errs.E(errs.Invalid, c.CommandPath(), "expected %s, got %d argument(s)", names, len(args)).WithHint("see `%s --help`", c.CommandPath())
+		return badUsage(c, "expected %s, got %d argument(s)", names, len(args))
+	}
+}
+
+// atMostOneArg accepts no argument or one. what says in the error what that argument is.
+func atMostOneArg(what string) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if len(args) > 1 {
+			return badUsage(c, "expected at most one %s", what)
+		}
+		return nil
 	}
 }

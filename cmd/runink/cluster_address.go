@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -31,12 +30,12 @@ the address and its certificate.`,
   runink cluster address https://runink.example.com:7460 --cert chain.pem --key key.pem
   runink cluster address https://runink.example.com --acme https://ca.example.com/directory --accept-terms
   runink cluster address none`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req, err := addressRequest(c, args, acme)
+		RunE: withAPI(func(c *clusterCmd) error {
+			req, err := addressRequest(c, c.args, acme)
 			if err != nil {
 				return err
 			}
-			client := v1.NewClusterServiceClient(api)
+			client := v1.NewClusterServiceClient(c)
 			var a *v1.OutsideAddress
 			if req == nil {
 				a, err = client.GetAddress(c.Context(), &v1.GetAddressRequest{})
@@ -46,7 +45,7 @@ the address and its certificate.`,
 			if err != nil {
 				return err
 			}
-			return emit(c, a, func(w io.Writer) { printAddress(w, a) })
+			return emitUsing(c, a, printAddress)
 		}),
 	}
 	f := c.Flags()
@@ -58,24 +57,23 @@ the address and its certificate.`,
 	f.StringVar(&acme.Email, "email", "", "contact email `ADDRESS` for the ACME account")
 	f.StringVar(&acme.EabKeyId, "eab-id", "", "key `ID` for external account binding")
 	f.String("eab-key", "", "`FILE` with the base64url HMAC key for external account binding")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // addressRequest returns the change that the command line requests, or nil if it requests no change.
-func addressRequest(c *cobra.Command, args []string, acme *v1.AcmeSettings) (*v1.SetAddressRequest, error) {
+func addressRequest(c command, args []string, acme *v1.AcmeSettings) (*v1.SetAddressRequest, error) {
 	for _, pair := range [][2]string{
 		{"cert", "key"}, {"key", "cert"}, {"acme-ca", "acme"}, {"accept-terms", "acme"}, {"email", "acme"}, {"eab-id", "acme"}, {"eab-key", "acme"},
 	} {
 		if c.Flags().Changed(pair[0]) && !c.Flags().Changed(pair[1]) {
-			return nil, errs.E(errs.Invalid, c.CommandPath(), "--%s requires --%s", pair[0], pair[1]).WithHint("see `%s --help`", c.CommandPath())
+			return nil, badUsage(c, "--%s requires --%s", pair[0], pair[1])
 		}
 	}
 	switch hasCertSource := c.Flags().Changed("cert") || c.Flags().Changed("acme"); {
 	case len(args) == 0 && !hasCertSource:
 		return nil, nil
 	case len(args) == 0 || args[0] == "":
-		return nil, errs.E(errs.Invalid, c.CommandPath(), "a URL is required").WithHint("specify the external address, such as https://runink.example.com")
+		return nil, badInput(c, "a URL is required").WithHint("specify the external address, such as https://runink.example.com")
 	case args[0] == "none" && !hasCertSource:
 		return &v1.SetAddressRequest{}, nil
 	}
@@ -92,7 +90,7 @@ func addressRequest(c *cobra.Command, args []string, acme *v1.AcmeSettings) (*v1
 }
 
 // flagFiles reads the text file named by each of the given flags that is set, and returns the contents by flag name.
-func flagFiles(c *cobra.Command, flags ...string) (map[string]string, error) {
+func flagFiles(c command, flags ...string) (map[string]string, error) {
 	texts := map[string]string{}
 	for _, name := range flags {
 		f := c.Flags().Lookup(name)
@@ -104,7 +102,7 @@ func flagFiles(c *cobra.Command, flags ...string) (map[string]string, error) {
 			err = fmt.Errorf("%s is empty or not a text file", f.Value)
 		}
 		if err != nil {
-			return nil, errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("--"+name).WithHint("see `%s --help`", c.CommandPath())
+			return nil, badUsage(c, "%w", err).WithField("--" + name)
 		}
 		texts[name] = string(data)
 	}
@@ -112,10 +110,10 @@ func flagFiles(c *cobra.Command, flags ...string) (map[string]string, error) {
 }
 
 // setAddress changes the address and waits for the resulting ACME order to finish.
-func setAddress(c *cobra.Command, client v1.ClusterServiceClient, req *v1.SetAddressRequest) (*v1.OutsideAddress, error) {
+func setAddress(c command, client v1.ClusterServiceClient, req *v1.SetAddressRequest) (*v1.OutsideAddress, error) {
 	a, err := client.SetAddress(c.Context(), req)
 	if a.GetOrdering() {
-		fmt.Fprintf(c.ErrOrStderr(), "ordering a certificate from %s\n", a.GetAcmeDirectory())
+		eprintf(c, "ordering a certificate from %s\n", a.GetAcmeDirectory())
 	}
 	for err == nil && a.GetOrdering() && a.GetFailure() == nil {
 		select {

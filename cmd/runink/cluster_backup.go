@@ -29,14 +29,14 @@ With --every, take backups periodically until interrupted, adding a timestamp to
 		Example: `  runink cluster snapshot prod-2026-11-22.barn
   runink cluster snapshot /backup/prod.barn --with-artifacts --every 6h --keep 28
   runink cluster snapshot inspect prod-2026-11-22.barn`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if err := s.Check(); err != nil {
 				return err
 			}
 			take := func(path string) error {
 				ctx, cancel := context.WithCancel(c.Context())
 				defer cancel() // the leader keeps the artifacts until ctx is cancelled
-				taken, err := backup.Take(ctx, api, path, backup.TakeOptions{Hold: withArtifacts, Stale: stale})
+				taken, err := backup.Take(ctx, c.Client, path, backup.TakeOptions{Hold: withArtifacts, Stale: stale})
 				if err != nil {
 					return err
 				}
@@ -50,14 +50,14 @@ With --every, take backups periodically until interrupted, adding a timestamp to
 					if taken.Unreachable[digest] {
 						return errs.E(errs.NotFound, "save artifact", "the control node has no copy of %s", digest)
 					}
-					return fetchBlob(ctx, api, "", digest, w)
+					return fetchBlob(ctx, c.Client, "", digest, w)
 				}
 				return backup.SaveArtifacts(ctx, path, download, c.ErrOrStderr())
 			}
 			if s.Every == 0 {
-				return take(args[0])
+				return take(c.args[0])
 			}
-			s.Run(c.Context(), args[0], take, c.ErrOrStderr())
+			s.Run(c.Context(), c.args[0], take, c.ErrOrStderr())
 			return nil
 		}),
 	}
@@ -83,7 +83,7 @@ FILE may also be in S3, or be a store of automatic backups, whose newest backup 
 If the key that encrypts secrets was rotated after the backup, you need the recovery key that was current
 when the backup was taken.`,
 		Example: "  runink cluster restore prod-2026-11-22.barn --yes",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if !yes {
 				return errs.E(errs.Invalid, "cluster restore", "restoring destroys everything written since the backup").WithField("--yes").WithHint("pass --yes to confirm")
 			}
@@ -91,12 +91,12 @@ when the backup was taken.`,
 			if err != nil {
 				return err
 			}
-			f, err := source.open(c, args[0])
+			f, err := source.open(c, c.args[0])
 			if err != nil {
 				return err
 			}
 			defer f.Close()
-			return clusterRestore(c, api, f, recovery)
+			return clusterRestore(c, f, recovery)
 		}),
 	}
 	c.Flags().StringVar(&key, "recovery-key", "", "recovery key from when the backup was taken, or @FILE ($"+envRecovery+")")
@@ -105,17 +105,17 @@ when the backup was taken.`,
 	return c
 }
 
-func clusterRestore(c *cobra.Command, api *apiclient.Client, f *backup.File, recovery string) error {
-	index, err := backup.Restore(c.Context(), api, f.Path, recovery)
+func clusterRestore(c *clusterCmd, f *backup.File, recovery string) error {
+	index, err := backup.Restore(c.Context(), c.Client, f.Path, recovery)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.OutOrStdout(), "restored; the state is at index %d\n", index)
-	return restoreArtifacts(c, api, f)
+	printf(c, "restored; the state is at index %d\n", index)
+	return restoreArtifacts(c, c.Client, f)
 }
 
 // restoreArtifacts uploads a backup's artifacts and lists the runs whose artifacts are lost.
-func restoreArtifacts(c *cobra.Command, api *apiclient.Client, f *backup.File) error {
+func restoreArtifacts(c command, api *apiclient.Client, f *backup.File) error {
 	r, err := backup.RestoreArtifacts(c.Context(), api, f, func(ctx context.Context, herd, label, path string) (string, error) {
 		digest, _, err := newUploader(api, herd, c.ErrOrStderr()).file(ctx, label, path)
 		return digest, err
@@ -124,12 +124,12 @@ func restoreArtifacts(c *cobra.Command, api *apiclient.Client, f *backup.File) e
 		return err
 	}
 	if r.Restored > 0 {
-		fmt.Fprintf(c.OutOrStdout(), "Restored %d artifacts from %s.\n", r.Restored, r.Dir)
+		printf(c, "Restored %d artifacts from %s.\n", r.Restored, r.Dir)
 	}
 	if r.Lost > 0 {
-		fmt.Fprintf(c.OutOrStdout(), "\n%d artifacts are lost: they were not found on any control node or in %s. Affected runs and schedules:\n", r.Lost, r.Dir)
+		printf(c, "\n%d artifacts are lost: they were not found on any control node or in %s. Affected runs and schedules:\n", r.Lost, r.Dir)
 		for _, id := range r.Affected {
-			fmt.Fprintln(c.OutOrStdout(), "  "+id)
+			printLine(c, "  "+id)
 		}
 	}
 	return nil

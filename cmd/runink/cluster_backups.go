@@ -11,7 +11,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/backup"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
@@ -30,14 +29,14 @@ type backupSource struct{ endpoint, region string }
 
 func (s *backupSource) add(c *cobra.Command) { addS3Flags(c, &s.endpoint, &s.region) }
 
-func (s *backupSource) open(c *cobra.Command, uri string) (*backup.File, error) {
+func (s *backupSource) open(c command, uri string) (*backup.File, error) {
 	files, err := flagFiles(c, "ca", "credentials")
 	if err != nil {
 		return nil, err
 	}
 	f, err := backup.Find(c.Context(), backupstore.Access{URI: uri, Endpoint: s.endpoint, Region: s.region, CA: files["ca"], Credentials: files["credentials"]})
 	if err == nil && path.Base(f.Path) != path.Base(uri) {
-		fmt.Fprintf(c.ErrOrStderr(), "The newest backup is %s.\n", f.Location)
+		eprintf(c, "The newest backup is %s.\n", f.Location)
 	}
 	return f, err
 }
@@ -47,13 +46,8 @@ func newClusterBackupsCmd() *cobra.Command {
 		Use: "backups", Short: "List the cluster's automatic backups", Args: cobra.NoArgs,
 		Long:    "Show where and how often the cluster backs itself up, and list the verified backups, oldest first.",
 		Example: "  runink cluster backups",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			st, err := v1.NewBackupServiceClient(api).Get(c.Context(), &v1.GetBackupsRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, st, func(w io.Writer) { printBackups(w, st) })
-		}),
+		RunE: replyPrinter(v1.NewBackupServiceClient, v1.BackupServiceClient.Get, &v1.GetBackupsRequest{},
+			printBackups),
 	}
 	addOutputFlag(c)
 	c.AddCommand(newClusterBackupsSetCmd(), newClusterBackupsNowCmd())
@@ -71,7 +65,7 @@ node. The backups do not contain the recovery key, which you must keep elsewhere
 		Example: `  runink cluster backups set s3://backups/prod --region eu-central-1 --credentials s3.key
   runink cluster backups set /mnt/backups --every 1h --keep 48
   runink cluster backups set off`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if every == 0 || req.Keep == 0 { // The API would take zero for the default.
 				return errs.E(errs.Invalid, "configure backups", "--every and --keep must not be zero").WithHint("to stop backups, run `runink cluster backups set off`")
 			}
@@ -79,57 +73,54 @@ node. The backups do not contain the recovery key, which you must keep elsewhere
 			if err != nil {
 				return err
 			}
-			req.Uri = args[0]
+			req.Uri = c.args[0]
 			req.Ca = files["ca"]
 			req.Credentials = files["credentials"]
 			req.Every = durationpb.New(every)
-			st, err := v1.NewBackupServiceClient(api).Set(c.Context(), req)
+			st, err := v1.NewBackupServiceClient(c).Set(c.Context(), req)
 			if err != nil {
 				return err
 			}
-			return awaitBackup(c, api, st)
+			return awaitBackup(c, st)
 		}),
 	}
 	addS3Flags(c, &req.Endpoint, &req.Region)
 	c.Flags().DurationVar(&every, "every", 6*time.Hour, "interval between backups")
 	c.Flags().Int32Var(&req.Keep, "keep", 28, "number of backups to keep")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newClusterBackupsNowCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "now", Short: "Make the cluster take a backup now", Args: cobra.NoArgs,
 		Long:    "Take an automatic backup now, and wait until it is verified. If you interrupt the command, the backup continues.",
 		Example: "  runink cluster backups now",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			st, err := v1.NewBackupServiceClient(api).Start(c.Context(), &v1.StartBackupRequest{})
+		RunE: withAPI(func(c *clusterCmd) error {
+			st, err := v1.NewBackupServiceClient(c).Start(c.Context(), &v1.StartBackupRequest{})
 			if err != nil {
 				return err
 			}
-			return awaitBackup(c, api, st)
+			return awaitBackup(c, st)
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
-func awaitBackup(c *cobra.Command, api *apiclient.Client, st *v1.Backups) (err error) {
+func awaitBackup(c *clusterCmd, st *v1.Backups) (err error) {
 	if st.Pending {
-		fmt.Fprintln(c.ErrOrStderr(), "waiting for the backup")
+		eprintf(c, "waiting for the backup\n")
 	}
 	for st.Pending && st.Problem == "" {
 		if err := retry.Sleep(c.Context(), 250*time.Millisecond); err != nil {
 			return err
 		}
-		if st, err = v1.NewBackupServiceClient(api).Get(c.Context(), &v1.GetBackupsRequest{}); err != nil {
+		if st, err = v1.NewBackupServiceClient(c).Get(c.Context(), &v1.GetBackupsRequest{}); err != nil {
 			return err
 		}
 	}
 	if st.Problem != "" {
 		return errs.E(errs.Unavailable, "back up", "the backup failed, and will be retried: %s", st.Problem).WithHint("%s", st.Hint)
 	}
-	return emit(c, st, func(w io.Writer) { printBackups(w, st) })
+	return emitUsing(c, st, printBackups)
 }
 
 func printBackups(w io.Writer, st *v1.Backups) {
@@ -138,9 +129,7 @@ func printBackups(w io.Writer, st *v1.Backups) {
 		return
 	}
 	row(w, "store", st.Uri)
-	if st.Endpoint != "" {
-		row(w, "endpoint", st.Endpoint)
-	}
+	optionalRow(w, "endpoint", st.Endpoint)
 	row(w, "every", st.Every.AsDuration())
 	row(w, "keep", st.Keep)
 	if st.Problem != "" {
@@ -149,8 +138,7 @@ func printBackups(w io.Writer, st *v1.Backups) {
 	} else if st.Pending {
 		row(w, "state", "a backup is in progress")
 	}
-	fmt.Fprintln(w)
-	row(w, "AGE", "SIZE", "ARTIFACTS", "LOST", "RECOVERY KEY", "BACKUP")
+	nextTable(w, "AGE", "SIZE", "ARTIFACTS", "LOST", "RECOVERY KEY", "BACKUP")
 	for _, b := range st.Backups {
 		row(w, formatAge(b.Time.AsTime()), units.HumanSize(b.Size), b.Artifacts, b.LostArtifacts, b.RecoveryKeyId, b.Uri)
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/runink/runink/cmd/runink/admin/configfile"
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/services/configuration"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -25,12 +24,12 @@ func newClusterExportCmd() *cobra.Command {
 		Use: "export", Short: "Print the cluster's configuration as YAML", Args: cobra.NoArgs,
 		Long:    "Print herds, roles, users, partitions, node labels and the other settings. Secrets appear only by name.",
 		Example: "  runink cluster export > cluster.yaml\n  runink cluster export --without site.users,site.groups",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			sections, err := selectSections(only, without)
 			if err != nil {
 				return err
 			}
-			config, err := v1.NewConfigurationServiceClient(api).Export(c.Context(), &v1.ExportConfigurationRequest{Sections: sections})
+			config, err := v1.NewConfigurationServiceClient(c).Export(c.Context(), &v1.ExportConfigurationRequest{Sections: sections})
 			if err != nil {
 				return err
 			}
@@ -99,8 +98,8 @@ func newClusterDiffCmd() *cobra.Command {
 		Use: "diff FILE", Short: "Validate a configuration file, and show what applying it would change", Args: exactArgs(1, "FILE"),
 		Long:    "Validate a configuration file, and show what applying it would change. The exit code is 0 if the cluster agrees\nwith the file, and 8 if there are changes.",
 		Example: "  runink cluster diff cluster.yaml --prune",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			resp, err := flags.run(c, api, args[0])
+		RunE: withAPI(func(c *clusterCmd) error {
+			resp, err := flags.run(c, c.args[0])
 			if err == nil && len(resp.Changes) > 0 {
 				return clibase.ProgramExit(clibase.ExitDifferent)
 			}
@@ -118,11 +117,11 @@ func newClusterApplyCmd() *cobra.Command {
 		Long: `Make the cluster agree with a configuration file. Nothing changes if any part of the file is rejected, or if
 it would overwrite a change that was made since the file was exported or last applied.`,
 		Example: "  runink cluster apply cluster.yaml\n  runink cluster apply cluster.yaml --prune --expect 4f1c09be77a2d310",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if c.Flags().Changed("expect") && flags.expect == "" {
 				return badUsage(c, "--expect needs the ID that `runink cluster diff` printed")
 			}
-			_, err := flags.run(c, api, args[0])
+			_, err := flags.run(c, c.args[0])
 			return err
 		}),
 	}
@@ -132,7 +131,7 @@ it would overwrite a change that was made since the file was exported or last ap
 }
 
 // run sends a file to the cluster, and prints the changes.
-func (f *applyFlags) run(c *cobra.Command, api *apiclient.Client, name string) (*v1.ApplyConfigurationResponse, error) {
+func (f *applyFlags) run(c *clusterCmd, name string) (*v1.ApplyConfigurationResponse, error) {
 	file, err := readConfigFile(c, name)
 	if err != nil {
 		return nil, err
@@ -149,7 +148,7 @@ func (f *applyFlags) run(c *cobra.Command, api *apiclient.Client, name string) (
 	if req.MissingSecrets, err = readSecretFiles(f.secretsDir); err != nil {
 		return nil, err
 	}
-	resp, err := v1.NewConfigurationServiceClient(api).Apply(c.Context(), req)
+	resp, err := v1.NewConfigurationServiceClient(c).Apply(c.Context(), req)
 	if err != nil {
 		return nil, file.Locate(err)
 	}
@@ -158,7 +157,7 @@ func (f *applyFlags) run(c *cobra.Command, api *apiclient.Client, name string) (
 		return nil, err
 	}
 	if f.dryRun && !f.prune {
-		if err := noteUnlisted(c, api, file); err != nil {
+		if err := noteUnlisted(c, file); err != nil {
 			return nil, err
 		}
 	}
@@ -166,18 +165,18 @@ func (f *applyFlags) run(c *cobra.Command, api *apiclient.Client, name string) (
 }
 
 // noteUnlisted names the records that only the cluster has, so that nobody takes "no changes" for agreement.
-func noteUnlisted(c *cobra.Command, api *apiclient.Client, file *configfile.File) error {
+func noteUnlisted(c *clusterCmd, file *configfile.File) error {
 	sections, err := configuration.SectionsNamed(file.Sections)
 	if err != nil || len(sections) == 0 {
 		return err
 	}
-	current, err := v1.NewConfigurationServiceClient(api).Export(c.Context(), &v1.ExportConfigurationRequest{Sections: file.Sections})
+	current, err := v1.NewConfigurationServiceClient(c).Export(c.Context(), &v1.ExportConfigurationRequest{Sections: file.Sections})
 	if err != nil {
 		return err
 	}
 	for _, s := range sections {
 		if names := s.Missing(current, file.Configuration); len(names) > 0 {
-			fmt.Fprintf(c.ErrOrStderr(), "notice: --prune would delete %d of %s: %.200s\n", len(names), s.Name, strings.Join(names, ", "))
+			eprintf(c, "notice: --prune would delete %d of %s: %.200s\n", len(names), s.Name, strings.Join(names, ", "))
 		}
 	}
 	return nil
@@ -203,7 +202,7 @@ func (f *applyFlags) summary(resp *v1.ApplyConfigurationResponse) string {
 }
 
 // readConfigFile reads a file, or standard input if name is -.
-func readConfigFile(c *cobra.Command, name string) (*configfile.File, error) {
+func readConfigFile(c command, name string) (*configfile.File, error) {
 	var data []byte
 	var err error
 	if name == "-" {

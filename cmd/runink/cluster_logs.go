@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newClusterLogsCmd() *cobra.Command {
@@ -20,8 +19,8 @@ Fluent Forward protocol, as Fluentd, Fluent Bit, Vector and the OpenTelemetry Co
 Delivery is at-least-once. If the receiver is unavailable, runs continue, and nodes hold unsent lines
 for as long as they retain the log. The connection is not encrypted.`,
 		Example: "  runink cluster logs --to fluent://logs.example.com:24224\n  runink cluster logs --to none",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			client := v1.NewClusterServiceClient(api)
+		RunE: withAPI(func(c *clusterCmd) error {
+			client := v1.NewClusterServiceClient(c)
 			var r *v1.LogReceiver
 			var err error
 			if c.Flags().Changed("to") {
@@ -39,6 +38,5 @@ for as long as they retain the log. The connection is not encrypted.`,
 		}),
 	}
 	c.Flags().StringVar(&receiver, "to", "", "receiver address, such as fluent://HOST:24224, or none to disable forwarding")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -23,16 +20,16 @@ are lost. Workers return by themselves and keep their jobs.
 
 Without --yes, the command only shows what would be lost.`,
 		Example: "  runink cluster recover n1 --yes",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			return clusterRecover(c, v1.NewClusterServiceClient(api), args[0], yes)
+		RunE: withAPI(func(c *clusterCmd) error {
+			return clusterRecover(c, c.args[0], yes)
 		}),
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that the other control nodes are off and will not return")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
-func clusterRecover(c *cobra.Command, cluster v1.ClusterServiceClient, node string, yes bool) error {
+func clusterRecover(c *clusterCmd, node string, yes bool) error {
+	cluster := v1.NewClusterServiceClient(c)
 	r, err := cluster.Recover(c.Context(), &v1.RecoverRequest{Node: node, DryRun: !yes})
 	if err != nil {
 		return err
@@ -44,7 +41,7 @@ func clusterRecover(c *cobra.Command, cluster v1.ClusterServiceClient, node stri
 		return errs.E(errs.Invalid, "cluster recover", "nothing was changed").WithField("--yes").
 			WithHint("make sure that the other control nodes are off, and pass --yes to confirm")
 	}
-	fmt.Fprintf(c.ErrOrStderr(), `Recovered. Jobs that were waiting are held, because they may have run; release them with scontrol release.
+	eprintf(c, `Recovered. Jobs that were waiting are held, because they may have run; release them with scontrol release.
 %s is now the only control node. Add others with: runink token create --node NAME --role control
 `, node)
 	st, err := cluster.Status(c.Context(), &v1.ClusterStatusRequest{})
@@ -57,7 +54,7 @@ func clusterRecover(c *cobra.Command, cluster v1.ClusterServiceClient, node stri
 func printRecovery(w io.Writer, node string, r *v1.RecoverResponse) {
 	since := "the last snapshot that " + node + " received"
 	if r.LastChange != nil {
-		since = r.LastChange.AsTime().Local().Format(time.DateTime)
+		since = formatTime(r.LastChange)
 	}
 	row(w, "survivor", node)
 	row(w, "given up", strings.Join(r.GivenUp, ", "))

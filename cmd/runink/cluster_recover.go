@@ -7,14 +7,12 @@ import (
 	"io"
 	"os"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/cmd/runink/admin/backup"
 	"github.com/runink/runink/cmd/runink/admin/bootstrap"
-	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -39,11 +37,11 @@ func (f *recoveryFlags) add(c *cobra.Command) {
 
 // open loads the backup and the recovery key. It returns nil if --from is not set, which means that a new cluster is
 // being bootstrapped.
-func (f *recoveryFlags) open(c *cobra.Command) (*bootstrap.Recovery, error) {
+func (f *recoveryFlags) open(c command) (*bootstrap.Recovery, error) {
 	const op = "cluster bootstrap"
 	if f.file == "" {
 		if f.key != "" || len(f.excluded.Keys)+len(f.excluded.Nodes)+len(f.excluded.Operators) > 0 {
-			return nil, errs.E(errs.Invalid, op, "a value is required").WithField("--from").WithHint("--recovery-key and the --without-… flags apply only when recovering from a backup")
+			return nil, missingFlag(op, "--from").WithHint("--recovery-key and the --without-… flags apply only when recovering from a backup")
 		}
 		return nil, nil
 	}
@@ -52,7 +50,7 @@ func (f *recoveryFlags) open(c *cobra.Command) (*bootstrap.Recovery, error) {
 		return nil, err
 	}
 	if key == "" {
-		return nil, errs.E(errs.Invalid, op, "a value is required").WithField("--recovery-key").WithHint("use the key printed by `runink cluster bootstrap` or `runink cluster rotate secrets`")
+		return nil, missingFlag(op, "--recovery-key").WithHint("use the key printed by `runink cluster bootstrap` or `runink cluster rotate secrets`")
 	}
 	file, err := f.source.open(c, f.file)
 	if err != nil {
@@ -81,19 +79,19 @@ func recoveryKey(op, flag string) (string, error) {
 }
 
 // finishRecovery loads the backup into the newly bootstrapped cluster and prints what was restored.
-func finishRecovery(c *cobra.Command, recovery *bootstrap.Recovery, cfg *clientconfig.Config, name string, ctx *clientconfig.Context, node string) error {
-	api, err := dialContext(c, cfg, name, ctx)
+func finishRecovery(c *cobra.Command, cc *clientContext, recovery *bootstrap.Recovery, node string) error {
+	api, err := cc.dial()
 	if err != nil {
 		return err
 	}
 	defer api.Close()
-	index, err := recovery.Restore(c.Context(), api, ctx)
+	index, err := recovery.Restore(c.Context(), api, cc.Context)
 	if err != nil {
 		return err
 	}
 	out := c.OutOrStdout()
-	fmt.Fprintf(out, "Recovered cluster %s on %s to its state of %s ago (index %d).\n\n", ctx.Cluster, node, formatAge(recovery.Contents.Newest), index)
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	fmt.Fprintf(out, "Recovered cluster %s on %s to its state of %s ago (index %d).\n\n", cc.Cluster, node, formatAge(recovery.Contents.Newest), index)
+	w := newTableWriter(out)
 	printContents(w, recovery.Contents)
 	if err := w.Flush(); err != nil {
 		return err
@@ -162,6 +160,5 @@ restore. The command does not contact a cluster. FILE may also be a store of aut
 		},
 	}
 	source.add(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

@@ -10,7 +10,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/retention"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/internal/units"
@@ -30,8 +29,8 @@ deletes nothing. Bundles, inputs and outputs are deleted with the last run that 
 
 A cluster that was created before retention existed keeps runs and lineage forever by default.`,
 		Example: "  runink cluster retention\n  runink cluster retention --run-age 30d --runs 20000",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			client := v1.NewClusterServiceClient(api)
+		RunE: withAPI(func(c *clusterCmd) error {
+			client := v1.NewClusterServiceClient(c)
 			update, changed := &v1.Retention{}, false
 			for _, f := range []struct {
 				flag string
@@ -84,8 +83,7 @@ A cluster that was created before retention existed keeps runs and lineage forev
 	f.StringVar(&jobAge, "job-age", "", "retention period for batch job accounting, such as 730d (0 for forever)")
 	f.Int64Var(&audit, "audit", 0, "number of audit records to keep (0 for the default)")
 	f.StringVar(&logs, "logs", "", "per-node size limit for the logs of finished slices, such as 1Gi (0 for the default)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func parseRetention(flag, s string) (int64, error) {

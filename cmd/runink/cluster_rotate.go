@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/cmd/runink/admin/rotate"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newClusterRotateCmd() *cobra.Command {
@@ -19,10 +18,10 @@ func newClusterRotateCmd() *cobra.Command {
 }
 
 // newRotator returns a Rotator for the command's context that reports progress on standard error.
-func newRotator(c *cobra.Command, api *apiclient.Client, timeout time.Duration) (*rotate.Rotator, error) {
-	cfg, name, cc, err := loadContext(c)
+func newRotator(c *clusterCmd, timeout time.Duration) (*rotate.Rotator, error) {
+	cc, err := loadContext(c)
 	if err != nil {
 		return nil, err
 	}
-	return &rotate.Rotator{API: api, Config: cfg, Name: name, Context: cc, Timeout: timeout, Progress: c.ErrOrStderr()}, nil
+	return &rotate.Rotator{API: c.Client, Config: cc.cfg, Name: cc.name, Context: cc.Context, Timeout: timeout, Progress: c.ErrOrStderr()}, nil
 }

@@ -10,7 +10,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/rotate"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newClusterRotateAuthorityCmd() *cobra.Command {
@@ -29,8 +28,8 @@ A node that is unavailable receives its new certificate when it reconnects.
 The command waits until the old CA is revoked. If you interrupt it, the rotation continues in the
 cluster. Running it again during a rotation shows the progress and does not start a new rotation.`,
 		Example: "  runink cluster rotate authority",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			r, err := newRotator(c, api, timeout)
+		RunE: withAPI(func(c *clusterCmd) error {
+			r, err := newRotator(c, timeout)
 			if err != nil {
 				return err
 			}
@@ -38,7 +37,7 @@ cluster. Running it again during a rotation shows the progress and does not star
 			if err != nil {
 				return err
 			}
-			st, err := v1.NewClusterServiceClient(api).Status(c.Context(), &v1.ClusterStatusRequest{})
+			st, err := v1.NewClusterServiceClient(c).Status(c.Context(), &v1.ClusterStatusRequest{})
 			if err != nil {
 				return err
 			}
@@ -57,15 +56,14 @@ cluster. Running it again during a rotation shows the progress and does not star
 		}),
 	}
 	c.Flags().DurationVar(&timeout, "wait", 2*time.Minute, "time to wait for the old CA to be revoked")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // updateTrust updates the revocation list and the pinned root CA of the command's context.
-func updateTrust(c *cobra.Command, st *v1.ClusterStatusResponse) error {
-	cfg, name, _, err := loadContext(c)
+func updateTrust(c command, st *v1.ClusterStatusResponse) error {
+	cc, err := loadContext(c)
 	if err != nil {
 		return err
 	}
-	return rotate.UpdateTrust(cfg, name, st, c.ErrOrStderr())
+	return rotate.UpdateTrust(cc.cfg, cc.name, st, c.ErrOrStderr())
 }

@@ -1,13 +1,9 @@
 package main
 
 import (
-	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newClusterRotateRootCmd() *cobra.Command {
@@ -27,8 +23,8 @@ Before you finish the rotation, update everything that uses the old root:
 Then run the command with --finish to stop trusting the old root. If either step is interrupted, run it
 again.`,
 		Example: "  runink cluster rotate root\n  runink cluster rotate root --finish",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			r, err := newRotator(c, api, timeout)
+		RunE: withAPI(func(c *clusterCmd) error {
+			r, err := newRotator(c, timeout)
 			if err != nil {
 				return err
 			}
@@ -37,26 +33,21 @@ again.`,
 				if err != nil {
 					return err
 				}
-				return emit(c, a, func(w io.Writer) {
-					fmt.Fprintf(w, "The cluster now trusts only one root CA: %s\n", r.Context.CA)
-				})
+				return emitf(c, a, "The cluster now trusts only one root CA: %s\n", r.Context.CA)
 			}
 			a, err := r.BeginRoot(c.Context())
 			if err != nil {
 				return err
 			}
-			return emit(c, a, func(w io.Writer) {
-				fmt.Fprintf(w, `The new root CA of cluster %s is %s.
+			return emitf(c, a, `The new root CA of cluster %s is %s.
 The old root is trusted until you run: runink cluster rotate root --finish
 Before you do, boot the nodes with the new fingerprint (runink.ca), run "runink cluster status" on other
 machines that use the cluster, and add the other operators again.
 `, r.Context.Cluster, r.Context.CA)
-			})
 		}),
 	}
 	c.Flags().BoolVar(&finish, "finish", false, "stop trusting the old root CA")
 	c.Flags().BoolVar(&force, "force", false, "finish even if nodes or operators still depend on the old root CA (with --finish)")
 	c.Flags().DurationVar(&timeout, "wait", 2*time.Minute, "time to wait for all nodes to receive new certificates")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

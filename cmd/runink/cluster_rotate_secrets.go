@@ -1,18 +1,15 @@
 package main
 
 import (
-	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newClusterRotateSecretsCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "secrets", Short: "Rotate the secrets encryption key and the recovery key", Args: cobra.NoArgs,
 		Long: `Rotate the key that encrypts the cluster's secrets, and the recovery key along with it. Every control
 node stores this key on its disk, so rotate it after you remove a control node. Always run "runink node
@@ -23,20 +20,18 @@ which takes a moment; backups cannot be taken during that time. Existing backups
 recovery key.`,
 		Example: "  runink cluster rotate secrets",
 		RunE:    withAPI(rotateSecrets),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
-func rotateSecrets(c *cobra.Command, api *apiclient.Client, _ []string) error {
-	r, err := newRotator(c, api, 0)
+func rotateSecrets(c *clusterCmd) error {
+	r, err := newRotator(c, 0)
 	if err != nil {
 		return err
 	}
 	return r.Secrets(c.Context(), func(resp *v1.RotateSecretsResponse) error { return printRecoveryKey(c, resp) })
 }
 
-func printRecoveryKey(c *cobra.Command, resp *v1.RotateSecretsResponse) error {
+func printRecoveryKey(c command, resp *v1.RotateSecretsResponse) error {
 	if err := emit(c, resp, func(w io.Writer) {
 		row(w, "recovery key", resp.GetRecoveryKey())
 		row(w, "id", resp.GetSealingKey())
@@ -44,10 +39,10 @@ func printRecoveryKey(c *cobra.Command, resp *v1.RotateSecretsResponse) error {
 	}); err != nil {
 		return err
 	}
-	fmt.Fprintln(c.ErrOrStderr(), "The recovery key is shown only once. Store it offline. Existing backups still require the old key.")
+	eprintf(c, "The recovery key is shown only once. Store it offline. Existing backups still require the old key.\n")
 	if resp.GetBegan() != nil {
-		fmt.Fprintf(c.ErrOrStderr(), "This key is from the rotation that started at %s, whose response was lost. No new rotation was started.\n"+
-			"If a control node has been removed since then, run the command again.\n", resp.GetBegan().AsTime().Local().Format(time.DateTime))
+		eprintf(c, "This key is from the rotation that started at %s, whose response was lost. No new rotation was started.\n"+
+			"If a control node has been removed since then, run the command again.\n", formatTime(resp.GetBegan()))
 	}
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newRotateTokenKeyCmd() *cobra.Command {
@@ -19,20 +18,14 @@ cluster also rotates this key automatically every 30 days.
 With --revoke, the new key is used immediately and all other keys are withdrawn. External systems reject
 older tokens as soon as they fetch the keys again. Running steps receive a new token within 8 minutes.`,
 		Example: "  runink cluster rotate token-key --revoke",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewSliceTokenServiceClient(api).Rotate(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewSliceTokenServiceClient, v1.SliceTokenServiceClient.Rotate, req,
+			func(w io.Writer, resp *v1.SigningKeys) {
 				row(w, "KEY", "SIGNS FROM")
 				for _, k := range resp.GetKeys() {
 					row(w, k.GetId(), formatTime(k.GetSignsFrom()))
 				}
-			})
-		}),
+			}),
 	}
 	c.Flags().BoolVar(&req.Revoke, "revoke", false, "withdraw all other keys immediately, for example if one may be compromised")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

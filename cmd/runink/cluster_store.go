@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/units"
@@ -23,13 +22,8 @@ func newClusterStoreCmd() *cobra.Command {
 control nodes' disks, or in an S3 store. The output also shows whether the S3 store is reachable, and
 the progress of any move.`,
 		Example: "  runink cluster store",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			st, err := v1.NewArtifactServiceClient(api).GetStore(c.Context(), &v1.GetBlobStoreRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, st, func(w io.Writer) { printStore(w, st) })
-		}),
+		RunE: replyPrinter(v1.NewArtifactServiceClient, v1.ArtifactServiceClient.GetStore, &v1.GetBlobStoreRequest{},
+			printStore),
 	}
 	addOutputFlag(c)
 	c.AddCommand(newClusterStoreMoveCmd())
@@ -49,13 +43,13 @@ To update the credentials or the endpoint, run the command again with the same b
 		Example: `  runink cluster store move s3://runink/prod --region eu-central-1 --credentials s3.key
   runink cluster store move s3://runink/prod --endpoint https://s3.example.com:9000 --credentials s3.key
   runink cluster store move embedded`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			files, err := flagFiles(c, "ca", "credentials")
 			if err != nil {
 				return err
 			}
-			req.Uri, req.Ca, req.Credentials = args[0], files["ca"], files["credentials"]
-			client := v1.NewArtifactServiceClient(api)
+			req.Uri, req.Ca, req.Credentials = c.args[0], files["ca"], files["credentials"]
+			client := v1.NewArtifactServiceClient(c)
 			st, err := client.SetStore(c.Context(), req)
 			if err != nil {
 				return err
@@ -66,15 +60,14 @@ To update the credentials or the endpoint, run the command again with the same b
 				return err
 			}
 			if m.toEmbedded && previousURI != "" {
-				fmt.Fprintf(c.ErrOrStderr(), "The cluster no longer uses %s. Delete the objects under that prefix.\n", previousURI)
+				eprintf(c, "The cluster no longer uses %s. Delete the objects under that prefix.\n", previousURI)
 			}
-			return emit(c, st, func(w io.Writer) { printStore(w, st) })
+			return emitUsing(c, st, printStore)
 		}),
 	}
 	addS3Flags(c, &req.Endpoint, &req.Region)
 	c.Flags().BoolVar(&req.Abandon, "abandon", false, "when moving to embedded, abandon a lost S3 store and the files stored only there")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // storeMove waits for a move between stores to finish.

@@ -12,8 +12,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/traceparent"
 )
 
@@ -27,12 +25,12 @@ all settings. If the receiver is unavailable, the cluster queues spans and runs 
 		Example: `  runink cluster traces
   runink cluster traces --to http://collector.example.com:4318
   runink cluster traces --to none`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			req, err := tracesRequest(c, receiverURL, link)
 			if err != nil {
 				return err
 			}
-			client := v1.NewTraceServiceClient(api)
+			client := v1.NewTraceServiceClient(c)
 			var r *v1.TraceReceiver
 			if req == nil {
 				r, err = client.GetReceiver(c.Context(), &v1.GetTraceReceiverRequest{})
@@ -42,25 +40,24 @@ all settings. If the receiver is unavailable, the cluster queues spans and runs 
 			if err != nil {
 				return err
 			}
-			return emit(c, r, func(w io.Writer) { printTraceReceiver(w, r) })
+			return emitUsing(c, r, printTraceReceiver)
 		}),
 	}
 	c.Flags().StringVar(&receiverURL, "to", "", "receiver `URL` (default path: /v1/traces), or none to disable tracing")
 	c.Flags().String("ca", "", "PEM `FILE` with the root CA for the receiver's certificate (default: public root CAs)")
 	c.Flags().String("headers", "", "`FILE` with secret request headers, one \"Name: value\" per line")
 	c.Flags().StringVar(&link, "link", "", "`URL` template for viewing a trace in your backend, with a {trace_id} placeholder")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // tracesRequest returns the change that the command line requests, or nil if it requests no change.
-func tracesRequest(c *cobra.Command, receiverURL, link string) (*v1.SetTraceReceiverRequest, error) {
+func tracesRequest(c command, receiverURL, link string) (*v1.SetTraceReceiverRequest, error) {
 	files, err := flagFiles(c, "ca", "headers")
 	switch noOtherSettings := len(files) == 0 && !c.Flags().Changed("link"); {
 	case err != nil || noOtherSettings && !c.Flags().Changed("to"):
 		return nil, err
 	case receiverURL == "":
-		return nil, errs.E(errs.Invalid, c.CommandPath(), "a receiver URL is required").WithField("--to").WithHint("specify all settings together with --to URL")
+		return nil, badInput(c, "a receiver URL is required").WithField("--to").WithHint("specify all settings together with --to URL")
 	case noOtherSettings && receiverURL == "none":
 		return &v1.SetTraceReceiverRequest{}, nil
 	}
@@ -69,7 +66,7 @@ func tracesRequest(c *cobra.Command, receiverURL, link string) (*v1.SetTraceRece
 		if name, value, ok := strings.Cut(line, ":"); ok {
 			req.Headers[strings.TrimSpace(name)] = strings.TrimSpace(value)
 		} else if strings.TrimSpace(line) != "" {
-			return nil, errs.E(errs.Invalid, c.CommandPath(), "line %d has no colon", i+1).WithField("--headers").
+			return nil, badInput(c, "line %d has no colon", i+1).WithField("--headers").
 				WithHint("write each header in the form Authorization: Bearer TOKEN")
 		}
 	}
@@ -100,7 +97,7 @@ func withTraceparent(c *cobra.Command) context.Context {
 		return metadata.AppendToOutgoingContext(c.Context(), traceparent.Key, value)
 	}
 	if value != "" {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: ignoring TRACEPARENT: %q does not have the form 00-TRACEID-SPANID-FLAGS\n", value)
+		eprintf(c, "warning: ignoring TRACEPARENT: %q does not have the form 00-TRACEID-SPANID-FLAGS\n", value)
 	}
 	return c.Context()
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newClusterQuorumCmd() *cobra.Command {
@@ -20,8 +19,8 @@ func newClusterQuorumCmd() *cobra.Command {
 		Long: `Show or set how many control nodes vote. The others are spares: they store the state too, and one of them
 replaces a voter that stays unavailable.`,
 		Example: "  runink cluster quorum --voters 3 --replace-after 5m",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) (err error) {
-			client, q := v1.NewClusterServiceClient(api), &v1.Quorum{}
+		RunE: withAPI(func(c *clusterCmd) (err error) {
+			client, q := v1.NewClusterServiceClient(c), &v1.Quorum{}
 			if c.Flags().Changed("voters") {
 				q.Voters = &voters
 			}
@@ -48,8 +47,7 @@ replaces a voter that stays unavailable.`,
 	}
 	c.Flags().Int32Var(&voters, "voters", 0, "number of voting control nodes (0 for all)")
 	c.Flags().DurationVar(&replaceAfter, "replace-after", 0, "time after which an unavailable voter is replaced (0 for the default)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newClusterRebuildCmd() *cobra.Command {
@@ -58,11 +56,11 @@ func newClusterRebuildCmd() *cobra.Command {
 		Long: `Make a control node discard its state and copy the leader's. A node that differs from a majority does so by
 itself, so this is needed only if no majority agrees.`,
 		Example: "  runink cluster rebuild n3",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			if _, err := v1.NewClusterServiceClient(api).RebuildMember(c.Context(), &v1.RebuildMemberRequest{Node: args[0]}); err != nil {
+		RunE: withAPI(func(c *clusterCmd) error {
+			if err := invoke(c, v1.NewClusterServiceClient(c).RebuildMember, &v1.RebuildMemberRequest{Node: c.args[0]}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.ErrOrStderr(), "%s is copying the leader's state; `runink doctor` shows when it has finished\n", args[0])
+			_, err := fmt.Fprintf(c.ErrOrStderr(), "%s is copying the leader's state; `runink doctor` shows when it has finished\n", c.args[0])
 			return err
 		}),
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/cmd/runink/admin/doctor"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // This file implements shell completion of arguments and flags. The placeholder in a command's usage line determines
@@ -196,20 +197,12 @@ func fromCluster(list lister) cobra.CompletionFunc {
 
 func listRuns(ctx context.Context, api *apiclient.Client) ([]string, error) {
 	resp, err := v1.NewRunServiceClient(api).List(ctx, &v1.ListRunsRequest{Consistency: v1.Consistency_CONSISTENCY_STALE})
-	var out []string
-	for _, r := range resp.GetRuns() {
-		out = append(out, r.GetId()+"\t"+r.GetName()+", "+r.GetState())
-	}
-	return out, err
+	return slicesx.Map(resp.GetRuns(), func(r *v1.Run) string { return r.GetId() + "\t" + r.GetName() + ", " + r.GetState() }), err
 }
 
 func listSchedules(ctx context.Context, api *apiclient.Client) ([]string, error) {
 	resp, err := v1.NewScheduleServiceClient(api).List(ctx, &v1.ListSchedulesRequest{})
-	var out []string
-	for _, s := range resp.GetSchedules() {
-		out = append(out, s.GetName()+"\t"+s.GetHerd()+", "+s.GetState())
-	}
-	return out, err
+	return slicesx.Map(resp.GetSchedules(), func(s *v1.Schedule) string { return s.GetName() + "\t" + s.GetHerd() + ", " + s.GetState() }), err
 }
 
 func slicesOf(run string) lister {
@@ -240,30 +233,18 @@ func completeSinks(c *cobra.Command, args []string, prefix string) ([]string, co
 	}
 	return fromCluster(func(ctx context.Context, api *apiclient.Client) ([]string, error) {
 		r, err := v1.NewRunServiceClient(api).Get(ctx, &v1.GetRunRequest{Id: run, Consistency: v1.Consistency_CONSISTENCY_STALE})
-		var out []string
-		for _, o := range r.GetOutputs() {
-			out = append(out, run+"/"+o.GetBlock()+"\t"+o.GetUri())
-		}
-		return out, err
+		return slicesx.Map(r.GetOutputs(), func(o *v1.RunOutput) string { return run + "/" + o.GetBlock() + "\t" + o.GetUri() }), err
 	})(c, args, prefix)
 }
 
 func listNodes(ctx context.Context, api *apiclient.Client) ([]string, error) {
 	resp, err := v1.NewNodeServiceClient(api).List(ctx, &v1.ListNodesRequest{Consistency: v1.Consistency_CONSISTENCY_STALE})
-	var out []string
-	for _, n := range resp.GetNodes() {
-		out = append(out, n.GetName()+"\t"+n.GetRole()+", "+nodeState(n))
-	}
-	return out, err
+	return slicesx.Map(resp.GetNodes(), func(n *v1.Node) string { return n.GetName() + "\t" + n.GetRole() + ", " + nodeState(n) }), err
 }
 
 func listHerds(ctx context.Context, api *apiclient.Client) ([]string, error) {
 	resp, err := v1.NewHerdServiceClient(api).List(ctx, &v1.ListHerdsRequest{})
-	var out []string
-	for _, h := range resp.GetHerds() {
-		out = append(out, h.GetName())
-	}
-	return out, err
+	return slicesx.Map(resp.GetHerds(), (*v1.Herd).GetName), err
 }
 
 func listTokens(ctx context.Context, api *apiclient.Client) ([]string, error) {
@@ -311,10 +292,6 @@ func listMachines(pendingOnly bool) lister {
 func secretsOf(herd string) lister {
 	return func(ctx context.Context, api *apiclient.Client) ([]string, error) {
 		resp, err := v1.NewSecretServiceClient(api).List(ctx, &v1.ListSecretsRequest{Herd: herd})
-		var out []string
-		for _, s := range resp.GetSecrets() {
-			out = append(out, s.GetPath())
-		}
-		return out, err
+		return slicesx.Map(resp.GetSecrets(), (*v1.Secret).GetPath), err
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"strings"
 
@@ -43,10 +42,10 @@ func newContextAddCmd() *cobra.Command {
 				return errs.E(errs.Invalid, op, "%q is not a DNS label", args[0]).WithField("NAME")
 			}
 			if !nodecfg.IsPin(ca) {
-				return errs.E(errs.Invalid, op, "%q is not \"sha256:\" followed by 64 hexadecimal digits", ca).WithField("--ca").WithHint("ask an operator for the fingerprint; it is the runink.ca kernel argument of every node")
+				return badFingerprint(op, "--ca", ca).WithHint("ask an operator for the fingerprint; it is the runink.ca kernel argument of every node")
 			}
 			if len(addresses) == 0 {
-				return errs.E(errs.Invalid, op, "a value is required").WithField("--address")
+				return missingFlag(op, "--address")
 			}
 			cc := &clientconfig.Context{Cluster: args[0], CA: ca}
 			for _, a := range addresses {
@@ -79,7 +78,7 @@ type contextEntry struct {
 }
 
 func newContextListCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "list", Short: "List contexts", Args: cobra.NoArgs, Example: "  runink context list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := clientconfig.Load()
@@ -108,9 +107,7 @@ func newContextListCmd() *cobra.Command {
 				}
 			})
 		},
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func newContextUseCmd() *cobra.Command {
@@ -128,7 +125,7 @@ func newContextUseCmd() *cobra.Command {
 			if err := cfg.Save(); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "now using %s\n", args[0])
+			printf(c, "now using %s\n", args[0])
 			return nil
 		},
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"path/filepath"
 	"strings"
@@ -55,7 +54,7 @@ columns from the file.`,
 				return err
 			}
 			for _, r := range remarks {
-				fmt.Fprintf(c.OutOrStdout(), "# %s\n", r)
+				printf(c, "# %s\n", r)
 			}
 			_, err = c.OutOrStdout().Write(text)
 			return err

@@ -65,8 +65,7 @@ and sinks with the catalog.`,
 	c.Flags().StringVar(&name, "dataset", "", "dataset (`HERD/URI`) whose readers to check")
 	c.Flags().String("herd", "", "herd to use if the pipeline has no @herd")
 	addClientFlags(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // contractDiffer compares contracts. It connects to the cluster only if the comparison needs the catalog.
@@ -181,7 +180,7 @@ func requireColumns(c *cobra.Command, arg string, fields []plan.Field) error {
 	if len(fields) > 0 {
 		return nil
 	}
-	return errs.E(errs.Invalid, c.CommandPath(), "%s has no columns", arg).WithHint("specify a contract or dataset that has columns")
+	return badInput(c, "%s has no columns", arg).WithHint("specify a contract or dataset that has columns")
 }
 
 func (d *contractDiffer) catalogColumns(name, version string) ([]plan.Field, error) {
@@ -250,7 +249,5 @@ func printImpact(w io.Writer, im *v1.CatalogImpact) {
 	for _, u := range im.GetBroken() {
 		row(w, "  breaks", dataset.DescribeBrokenReader(u))
 	}
-	if im.GetDeprecated() != "" {
-		row(w, "  deprecated", im.GetDeprecated())
-	}
+	optionalRow(w, "  deprecated", im.GetDeprecated())
 }

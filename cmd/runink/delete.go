@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newDeleteCmd() *cobra.Command {
@@ -17,20 +16,19 @@ func newDeleteCmd() *cobra.Command {
 run references them. Old runs are deleted automatically; see "runink cluster retention".`,
 		Example: "  runink delete 1hkz3v0c8q2m4x7a",
 		Args:    cobra.MinimumNArgs(1),
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			for _, id := range args {
-				if _, err := v1.NewRunServiceClient(api).Delete(c.Context(), &v1.DeleteRunRequest{Id: id}); err != nil {
+		RunE: withAPI(func(c *clusterCmd) error {
+			for _, id := range c.args {
+				if err := invoke(c, v1.NewRunServiceClient(c).Delete, &v1.DeleteRunRequest{Id: id}); err != nil {
 					return err
 				}
 			}
-			return emitJSON(c, map[string][]string{"deleted": args}, func(w io.Writer) {
-				for _, id := range args {
+			return emitJSON(c, map[string][]string{"deleted": c.args}, func(w io.Writer) {
+				for _, id := range c.args {
 					fmt.Fprintf(w, "deleted run %s\n", id)
 				}
 			})
 		}),
 	}
 	addClientFlags(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

@@ -53,7 +53,7 @@ func (d *devCluster) run(file, herd string, f devFlags) (err error) {
 		cancel(errs.E(errs.Timeout, "dev", "startup and the pipeline did not finish within %s", f.timeout).WithHint("increase --timeout"))
 	})
 	defer deadline.Stop()
-	fmt.Fprintln(d.c.ErrOrStderr(), "starting a single-node cluster")
+	eprintf(d.c, "starting a single-node cluster\n")
 	node, nodeCtx, err := d.start(ctx)
 	if err != nil {
 		return withInterruptCause(ctx, err)
@@ -119,7 +119,7 @@ func (d *devCluster) webUI() (*uiProxy, error) {
 	if err != nil {
 		return nil, errs.E(errs.Unavailable, "dev", "listen on loopback: %w", err)
 	}
-	p, err := newUIProxy(d.c, cfg, devName, cfg.Contexts[devName], l)
+	p, err := newUIProxy(&clientContext{cfg.Contexts[devName], devName, cfg, d.c}, l)
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
@@ -209,7 +209,7 @@ func (d *devCluster) bootstrap(ctx context.Context, node *devnode.Process) error
 				return err
 			}
 		case damage := <-node.Damage:
-			fmt.Fprintf(d.c.ErrOrStderr(), "%s\nto continue, run this in another terminal: %s=%s runink cluster recover %s\n",
+			eprintf(d.c, "%s\nto continue, run this in another terminal: %s=%s runink cluster recover %s\n",
 				damage, clientconfig.EnvConfig, d.dir.config(), devNode)
 		case <-node.Ready:
 			return nil

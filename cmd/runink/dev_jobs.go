@@ -88,7 +88,7 @@ func (d *devCluster) putJobDefaults(ctx context.Context, herd string) error {
 			_, err = d.captureCommand(ctx, "mount", "put", name, "--at", dir)
 		}
 		if err != nil {
-			fmt.Fprintf(d.c.ErrOrStderr(), "jobs cannot access the %s directory: %v\n", name, err)
+			eprintf(d.c, "jobs cannot access the %s directory: %v\n", name, err)
 		}
 	}
 	return nil

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -46,6 +45,6 @@ func (d *devCluster) runPipeline(ctx context.Context, file, herd, outputs string
 			return err
 		}
 	}
-	fmt.Fprintf(d.c.OutOrStdout(), "The outputs are in %s.\n", outputs)
+	printf(d.c, "The outputs are in %s.\n", outputs)
 	return nil
 }

@@ -47,8 +47,8 @@ if any check reports "lacking".`,
 				if len(selectedGroups) > 0 {
 					return errs.E(errs.Invalid, "doctor", "cannot be combined with --node").WithField("--for").WithHint("omit either --for or --node")
 				}
-				return withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-					all, err := doctor.Node(c.Context(), api, node)
+				return withAPI(func(c *clusterCmd) error {
+					all, err := doctor.Node(c.Context(), c.Client, node)
 					if err != nil {
 						return err
 					}
@@ -62,7 +62,7 @@ if any check reports "lacking".`,
 			return reportChecks(c, subject, doctor.Local(c.Context(), selectedGroups, doctor.Client{
 				Context: flagOrEnv(c, "context", envContext),
 				Dial: func(cfg *clientconfig.Config, name string, cc *clientconfig.Context) (*apiclient.Client, error) {
-					return dialContext(c, cfg, name, cc)
+					return (&clientContext{cc, name, cfg, c}).dial()
 				},
 			}))
 		},
@@ -75,7 +75,7 @@ if any check reports "lacking".`,
 }
 
 // reportChecks prints the findings and returns an error if any check failed.
-func reportChecks(c *cobra.Command, subject string, all []doctor.Finding) error {
+func reportChecks(c command, subject string, all []doctor.Finding) error {
 	var failed []string
 	for _, x := range all {
 		if x.Result == doctor.Lacking {

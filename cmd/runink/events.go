@@ -6,11 +6,9 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/encoding/protojson"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/clibase"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -31,20 +29,20 @@ With -o json, each event is one JSON object per line. A herd's API key sees only
   runink events --follow -o json
   runink events --follow --since 4711.0`,
 		Args: cobra.NoArgs,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			for _, k := range req.Kinds {
 				if err := clibase.OneOf("--kind", k, eventKinds()...); err != nil {
 					return err
 				}
 			}
-			return showEvents(c, api, req)
+			return showEvents(c, req)
 		}),
 	}
 	addClientFlags(c)
 	addOutputFlag(c)
 	c.Flags().BoolVarP(&req.Follow, "follow", "f", false, "stream new events until interrupted")
 	c.Flags().StringVar(&req.Since, "since", "", "starting point: an event cursor, now or oldest (default: oldest, or now with --follow)")
-	c.Flags().StringVar(&req.Herd, "herd", "", "filter by herd")
+	addHerdFilter(c, &req.Herd)
 	c.Flags().StringSliceVar(&req.Kinds, "kind", nil, "filter by kind: cluster, node, token, machine, herd, apikey, secret, schedule, run, slice, dataset")
 	return c
 }
@@ -53,11 +51,8 @@ func eventKinds() []string {
 	return []string{"cluster", "node", "token", "machine", "herd", "apikey", "secret", "schedule", "run", "slice", "dataset"}
 }
 
-func showEvents(c *cobra.Command, api *apiclient.Client, req *v1.WatchEventsRequest) error {
-	form, err := c.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
+func showEvents(c *clusterCmd, req *v1.WatchEventsRequest) error {
+	form := outputForm(c)
 	if req.Since == "" && req.Follow {
 		req.Since = "now"
 	}
@@ -73,9 +68,9 @@ func showEvents(c *cobra.Command, api *apiclient.Client, req *v1.WatchEventsRequ
 			return emit(c, e, nil)
 		}
 	}
-	cursor, err := api.Events(c.Context(), req, show)
+	cursor, err := c.Client.Events(c.Context(), req, show)
 	if cursor != "" { // a hint for the user; programs read the cursors from the events
-		fmt.Fprintf(c.ErrOrStderr(), "to resume from here: runink events --follow --since %s\n", cursor)
+		eprintf(c, "to resume from here: runink events --follow --since %s\n", cursor)
 	}
 	if errors.Is(err, errs.Timeout) && c.Context().Err() != nil {
 		return nil // Ctrl-C is the normal way to stop
@@ -86,7 +81,7 @@ func showEvents(c *cobra.Command, api *apiclient.Client, req *v1.WatchEventsRequ
 // writeEventJSON writes an event as one line of JSON. It removes protojson's spacing, which varies between builds,
 // so that the output is stable.
 func writeEventJSON(w io.Writer, e *v1.Event) error {
-	data, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(e)
+	data, err := apiObject{e}.MarshalJSON()
 	if err != nil {
 		return errs.E(errs.Internal, "print event", "%w", err)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"strconv"
@@ -57,7 +56,7 @@ func routeToJobs(c *cobra.Command) jobRoute {
 func parseJobID(c *cobra.Command, text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, errs.E(errs.Invalid, c.CommandPath(), "invalid job ID %q", text).WithHint("run `squeue -o %%A` to list job IDs")
+		return 0, badInput(c, "invalid job ID %q", text).WithHint("run `squeue -o %%A` to list job IDs")
 	}
 	return id, nil
 }
@@ -65,7 +64,7 @@ func parseJobID(c *cobra.Command, text string) (uint64, error) {
 func terminalVariables() []string { return []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "dumb")} }
 
 func stderrPrinter(c *cobra.Command) func(string) {
-	return func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }
+	return func(text string) { eprintLine(c, text) }
 }
 
 func newExecCmd() *cobra.Command {
@@ -142,7 +141,7 @@ func execute(c *cobra.Command, jobID, node string, shape *v1.StepShape, launch *
 		case err != nil:
 			return err
 		case end.GetError() != "":
-			return errs.E(errs.Invalid, c.CommandPath(), "%s", end.Error).WithHint("specify a program that is available inside the job")
+			return badInput(c, "%s", end.Error).WithHint("specify a program that is available inside the job")
 		case end != nil:
 			return exitOfProgram(end.Code, end.Signal)
 		}

@@ -12,7 +12,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/slicesx"
@@ -25,15 +24,11 @@ func newExplainCmd() *cobra.Command {
 		Short:   "Explain why a run or batch job is pending, or why a window does not close",
 		Example: "  runink explain 1hkz3v0c8q2m4x7a\n  runink explain 4711",
 		Args:    exactArgs(1, "one RUN or JOB"),
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			if id, err := strconv.ParseUint(args[0], 10, 48); err == nil && len(args[0]) < 16 { // run IDs have 16 characters
-				return explainJob(c, api, id)
+		RunE: withAPI(func(c *clusterCmd) error {
+			if id, err := strconv.ParseUint(c.args[0], 10, 48); err == nil && len(c.args[0]) < 16 { // run IDs have 16 characters
+				return explainJob(c, id)
 			}
-			e, err := v1.NewRunServiceClient(api).Explain(c.Context(), &v1.ExplainRunRequest{Id: args[0]})
-			if err != nil {
-				return err
-			}
-			return emit(c, e, func(w io.Writer) {
+			return emitReply(c, v1.NewRunServiceClient(c).Explain, &v1.ExplainRunRequest{Id: c.args[0]}, func(w io.Writer, e *v1.ExplainRunResponse) {
 				fmt.Fprintln(w, e.Summary)
 				for _, line := range e.Earlier {
 					fmt.Fprintln(w, line)
@@ -46,8 +41,7 @@ func newExplainCmd() *cobra.Command {
 				if len(e.Reasons) == 0 {
 					return
 				}
-				fmt.Fprintln(w)
-				row(w, "SLICE", "NODE", "LACKS", "WANTED", "AVAILABLE")
+				nextTable(w, "SLICE", "NODE", "LACKS", "WANTED", "AVAILABLE")
 				for _, r := range e.Reasons {
 					row(w, r.Slice, r.Node, r.Dimension, r.Wanted, r.Available)
 				}
@@ -59,16 +53,11 @@ func newExplainCmd() *cobra.Command {
 		}),
 	}
 	addClientFlags(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
-func explainJob(c *cobra.Command, api *apiclient.Client, id uint64) error {
-	e, err := v1.NewJobServiceClient(api).Explain(c.Context(), &v1.ExplainJobRequest{Id: id})
-	if err != nil {
-		return err
-	}
-	return emit(c, e, func(w io.Writer) { slurm.PrintExplanation(w, e, time.Now()) })
+func explainJob(c *clusterCmd, id uint64) error {
+	return emitReply(c, v1.NewJobServiceClient(c).Explain, &v1.ExplainJobRequest{Id: id}, func(w io.Writer, e *v1.ExplainJobResponse) { slurm.PrintExplanation(w, e, time.Now()) })
 }
 
 // remedies returns one suggested fix for each resource or constraint (a dimension) that prevents placement. The

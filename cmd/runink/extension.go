@@ -8,8 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/system"
 	"github.com/runink/runink/internal/slurm/job/notation"
@@ -17,30 +15,20 @@ import (
 )
 
 func newExtensionCmd() *cobra.Command {
-	list := &cobra.Command{
+	list := withOutputFlag(&cobra.Command{
 		Use: "list", Short: "List extensions and the nodes that have loaded them", Args: cobra.NoArgs, Example: "  runink extension list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			all, err := v1.NewSystemServiceClient(api).ListExtensions(c.Context(), &v1.ListExtensionsRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, all, func(w io.Writer) { printExtensions(w, all.Extensions) })
-		}),
-	}
-	addOutputFlag(list)
+		RunE: replyPrinter(v1.NewSystemServiceClient, v1.SystemServiceClient.ListExtensions, &v1.ListExtensionsRequest{},
+			func(w io.Writer, all *v1.ListExtensionsResponse) { printExtensions(w, all.Extensions) }),
+	})
 	var kernel string
 	remove := &cobra.Command{
 		Use: "delete EXTENSION", Short: "Delete an extension (nodes keep it until they reboot)", Args: exactArgs(1, "EXTENSION"), Example: "  runink extension delete rdma",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewSystemServiceClient(api).DeleteExtension(c.Context(), &v1.DeleteExtensionRequest{Name: args[0], Kernel: kernel})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewSystemServiceClient(c).DeleteExtension, &v1.DeleteExtensionRequest{Name: c.args[0], Kernel: kernel})
 		}),
 	}
 	remove.Flags().StringVar(&kernel, "kernel", "", "delete only the build for this kernel `RELEASE`")
-	c := &cobra.Command{Use: "extension", Short: "Manage driver extensions for nodes that boot the image", Example: "  runink extension build rdma --out rdma\n  runink extension put rdma"}
-	addClientFlags(c)
-	c.AddCommand(newExtensionBuildCmd(), newExtensionPutCmd(), list, remove)
-	return c
+	return clientGroup(&cobra.Command{Use: "extension", Short: "Manage driver extensions for nodes that boot the image", Example: "  runink extension build rdma --out rdma\n  runink extension put rdma"}, newExtensionBuildCmd(), newExtensionPutCmd(), list, remove)
 }
 
 func printExtensions(w io.Writer, all []*v1.Extension) {
@@ -68,27 +56,22 @@ func newExtensionPutCmd() *cobra.Command {
 extension is loaded on nodes that have a matching device or, with --nodes-with, on nodes that have the
 label. A node that has already loaded another build keeps that build until it reboots.`,
 		Example: "  runink extension put rdma\n  runink extension put nvidia --nodes-with gpu",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req, file, err := readBuiltExtension(args[0])
+		RunE: withAPI(func(c *clusterCmd) error {
+			req, file, err := readBuiltExtension(c.args[0])
 			if err != nil {
-				return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithHint("copy the directory again, or recreate it with `runink extension build`")
+				return badInput(c, "%w", err).WithHint("copy the directory again, or recreate it with `runink extension build`")
 			}
 			if c.Flags().Changed("nodes-with") {
 				req.Selector = &selector
 			}
-			if _, _, err := newUploader(api, system.Owner, c.ErrOrStderr()).file(c.Context(), req.Name, file); err != nil {
+			if _, _, err := newUploader(c.Client, system.Owner, c.ErrOrStderr()).file(c.Context(), req.Name, file); err != nil {
 				return err
 			}
-			x, err := v1.NewSystemServiceClient(api).PutExtension(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, x, func(w io.Writer) {
+			return emitReply(c, v1.NewSystemServiceClient(c).PutExtension, req, func(w io.Writer, x *v1.Extension) {
 				fmt.Fprintf(w, "stored extension %s version %s for kernel %s; run `runink extension list` to see where it is loaded\n", x.Name, versionText(req.Build), req.Build.Kernel)
 			})
 		}),
 	}
 	c.Flags().StringVar(&selector, "nodes-with", "", "node `LABEL` (KEY or KEY=VALUE), or empty to select nodes by device (default: unchanged)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

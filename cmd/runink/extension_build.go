@@ -3,8 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -38,7 +36,7 @@ for compiling. It downloads the kernel and its headers with apt but does not ins
 			if out == "" {
 				return badUsage(c, "--out is required")
 			}
-			o.Recipe, o.Output, o.Log = args[0], c.ErrOrStderr(), slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+			o.Recipe, o.Output, o.Log = args[0], c.ErrOrStderr(), stderrLog(c)
 			if o.Temp, err = os.MkdirTemp("", "runink-extension-"); err != nil {
 				return err
 			}
@@ -47,9 +45,7 @@ for compiling. It downloads the kernel and its headers with apt but does not ins
 			if err != nil {
 				return err
 			}
-			return emit(c, x, func(w io.Writer) {
-				fmt.Fprintf(w, "built extension %s for kernel %s; upload it with `runink extension put %s`\n", x.Name, x.Build.Kernel, out)
-			})
+			return emitf(c, x, "built extension %s for kernel %s; upload it with `runink extension put %s`\n", x.Name, x.Build.Kernel, out)
 		},
 	}
 	f := c.Flags()
@@ -58,8 +54,7 @@ for compiling. It downloads the kernel and its headers with apt but does not ins
 	f.StringVar(&o.Keys, "keys", "", signingKeysHelp)
 	f.StringVar(&o.Cache, "cache", "build/cache", "download cache `FOLDER`")
 	f.StringVar(&out, "out", "", "output `FOLDER`")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func buildExtension(c *cobra.Command, o image.ExtensionOptions, out string) (*v1.PutExtensionRequest, error) {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -35,7 +34,7 @@ and writes to standard output.`,
 				reformatted, err := formatFile(c, file, checkOnly)
 				if reformatted {
 					changed++
-					fmt.Fprintln(c.OutOrStdout(), file)
+					printLine(c, file)
 				}
 				if err == clibase.ErrDiagnosed {
 					hasSyntaxErrors = true

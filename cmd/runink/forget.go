@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/annotation"
 	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/errs"
@@ -47,8 +46,8 @@ exist anywhere in the cluster.`,
 			case list != (len(req.Values) == 0):
 				return badUsage(c, "specify either values or --list")
 			case list:
-				return withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-					return listForgetRecords(c, api, req.Herd)
+				return withAPI(func(c *clusterCmd) error {
+					return listForgetRecords(c, req.Herd)
 				})(c, nil)
 			case local && req.DryRun:
 				return badUsage(c, "--dry-run cannot be combined with --local")
@@ -57,7 +56,7 @@ exist anywhere in the cluster.`,
 			case req.Herd == "":
 				return badUsage(c, "--herd is required")
 			}
-			return withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error { return forget(c, api, req) })(c, nil)
+			return withAPI(func(c *clusterCmd) error { return forget(c, req) })(c, nil)
 		},
 	}
 	addClientFlags(c)
@@ -68,12 +67,11 @@ exist anywhere in the cluster.`,
 	f.BoolVar(&req.DryRun, "dry-run", false, "count matching rows without deleting them")
 	f.BoolVar(&list, "list", false, "list earlier requests")
 	f.BoolVar(&local, "local", false, "delete only the model responses that local runs cached on this machine")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
-func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) error {
-	stream, err := v1.NewForgettingServiceClient(api).Forget(c.Context(), req)
+func forget(c *clusterCmd, req *v1.ForgetRequest) error {
+	stream, err := v1.NewForgettingServiceClient(c).Forget(c.Context(), req)
 	var record *v1.Forgetting
 	for err == nil {
 		var m *v1.ForgetResponse
@@ -96,7 +94,7 @@ func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) erro
 		if m.Remains != "" {
 			line += ": " + m.Remains
 		}
-		fmt.Fprintln(c.ErrOrStderr(), line)
+		eprintLine(c, line)
 	}
 	if !errors.Is(err, io.EOF) {
 		return err
@@ -120,12 +118,10 @@ func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) erro
 	return err
 }
 
-func listForgetRecords(c *cobra.Command, api *apiclient.Client, herd string) error {
-	resp, err := v1.NewForgettingServiceClient(api).List(c.Context(), &v1.ListForgettingsRequest{Herd: herd})
-	if err != nil {
-		return err
-	}
-	return emit(c, resp, func(w io.Writer) { printForgetRecords(w, resp.Forgettings...) })
+func listForgetRecords(c *clusterCmd, herd string) error {
+	return emitReply(c, v1.NewForgettingServiceClient(c).List, &v1.ListForgettingsRequest{Herd: herd}, func(w io.Writer, resp *v1.ListForgettingsResponse) {
+		printForgetRecords(w, resp.Forgettings...)
+	})
 }
 
 func printForgetRecords(w io.Writer, all ...*v1.Forgetting) {
@@ -149,5 +145,5 @@ func forgetLocally(c *cobra.Command, req *v1.ForgetRequest) error {
 		}
 		record.CachedAnswers += int64(n)
 	}
-	return emit(c, record, func(w io.Writer) { fmt.Fprintf(w, "cached responses deleted: %d\n", record.CachedAnswers) })
+	return emitf(c, record, "cached responses deleted: %d\n", record.CachedAnswers)
 }

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/configedit"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
@@ -19,13 +18,10 @@ import (
 )
 
 func newHerdCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "herd", Short: "Manage herds (tenants) and their quotas",
 		Example: "  runink herd put analytics --cpu 4 --memory 8Gi",
-	}
-	addClientFlags(c)
-	c.AddCommand(newHerdPutCmd(), newHerdSetCmd(), newHerdGetCmd(), newHerdListCmd(), newHerdDeleteCmd(), newHerdEgressCmd(), newHerdMaskCmd())
-	return c
+	}, newHerdPutCmd(), newHerdSetCmd(), newHerdGetCmd(), newHerdListCmd(), newHerdDeleteCmd(), newHerdEgressCmd(), newHerdMaskCmd())
 }
 
 // quotaFlags holds the flags of herd put and herd set.
@@ -60,18 +56,23 @@ func (q *quotaFlags) herd(name string) (h *v1.Herd, err error) {
 	return h, nil
 }
 
+// addHerdFilter adds --herd to a command that lists the objects of all herds by default.
+func addHerdFilter(c *cobra.Command, herd *string) {
+	c.Flags().StringVar(herd, "herd", "", "filter by herd")
+}
+
 func newHerdPutCmd() *cobra.Command {
 	var quota quotaFlags
 	c := &cobra.Command{
 		Use: "put NAME", Short: "Create a herd or change its quota", Args: exactArgs(1, "NAME"),
 		Long:    "Create a herd or replace its quota. Resources that you do not specify are unlimited. To keep them, use set.",
 		Example: "  runink herd put analytics --cpu 4 --memory 8Gi",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			h, err := quota.herd(args[0])
+		RunE: withAPI(func(c *clusterCmd) error {
+			h, err := quota.herd(c.args[0])
 			if err != nil {
 				return err
 			}
-			out, err := v1.NewHerdServiceClient(api).Put(c.Context(), &v1.PutHerdRequest{Herd: h})
+			out, err := v1.NewHerdServiceClient(c).Put(c.Context(), &v1.PutHerdRequest{Herd: h})
 			if err != nil {
 				return err
 			}
@@ -79,8 +80,7 @@ func newHerdPutCmd() *cobra.Command {
 		}),
 	}
 	quota.add(c.Flags())
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newHerdSetCmd() *cobra.Command {
@@ -89,16 +89,16 @@ func newHerdSetCmd() *cobra.Command {
 		Use: "set NAME", Short: "Change some quotas of a herd", Args: exactArgs(1, "NAME"),
 		Long:    "Change the quotas whose flags are given, and keep the others. A quota of 0 means no limit.",
 		Example: "  runink herd set analytics --cpu 8",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			flags, err := givenSettings(c)
 			if err != nil {
 				return err
 			}
-			given, err := quota.herd(args[0])
+			given, err := quota.herd(c.args[0])
 			if err != nil {
 				return err
 			}
-			_, err = configedit.Edit(c.Context(), api, []string{"herds"}, func(config *v1.Configuration) error {
+			_, err = configedit.Edit(c.Context(), c.Client, []string{"herds"}, func(config *v1.Configuration) error {
 				i := slices.IndexFunc(config.Herds, func(h *v1.Herd) bool { return h.Name == given.Name })
 				if i < 0 {
 					return missingRecord("herd", given.Name)
@@ -108,12 +108,11 @@ func newHerdSetCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showHerd(c, api, args)
+			return showHerd(c)
 		}),
 	}
 	quota.add(c.Flags())
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // parseSize parses the value of a size flag. An empty value means 0.
@@ -131,7 +130,7 @@ func parseSize(flag, s string) (int64, error) {
 	return n, nil
 }
 
-func emitHerds(c *cobra.Command, m proto.Message, herds ...*v1.Herd) error {
+func emitHerds(c command, m proto.Message, herds ...*v1.Herd) error {
 	return emit(c, m, func(w io.Writer) {
 		row(w, "NAME", "CPU", "MEMORY", "DISK", "OTHER", "STORED")
 		for _, h := range herds {
@@ -156,16 +155,14 @@ func formatUsage(used, quota string) string {
 }
 
 func newHerdGetCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "get NAME", Short: "Show a herd", Args: exactArgs(1, "NAME"), Example: "  runink herd get analytics",
 		RunE: withAPI(showHerd),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
-func showHerd(c *cobra.Command, api *apiclient.Client, args []string) error {
-	h, err := v1.NewHerdServiceClient(api).Get(c.Context(), &v1.GetHerdRequest{Name: args[0]})
+func showHerd(c *clusterCmd) error {
+	h, err := v1.NewHerdServiceClient(c).Get(c.Context(), &v1.GetHerdRequest{Name: c.args[0]})
 	if err != nil {
 		return err
 	}
@@ -173,18 +170,16 @@ func showHerd(c *cobra.Command, api *apiclient.Client, args []string) error {
 }
 
 func newHerdListCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "list", Short: "List herds", Args: cobra.NoArgs, Example: "  runink herd list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewHerdServiceClient(api).List(c.Context(), &v1.ListHerdsRequest{})
+		RunE: withAPI(func(c *clusterCmd) error {
+			resp, err := v1.NewHerdServiceClient(c).List(c.Context(), &v1.ListHerdsRequest{})
 			if err != nil {
 				return err
 			}
 			return emitHerds(c, resp, resp.GetHerds()...)
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func newHerdDeleteCmd() *cobra.Command {
@@ -194,9 +189,8 @@ func newHerdDeleteCmd() *cobra.Command {
 		Long: `Delete a herd along with its catalog, glossary, lineage, annotations, keys and source positions. A new
 herd with the same name inherits nothing. If the herd is still in use, for example by an API key, a secret
 or a run, the command fails and lists all the reasons.`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewHerdServiceClient(api).Delete(c.Context(), &v1.DeleteHerdRequest{Name: args[0], Runs: runs})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewHerdServiceClient(c).Delete, &v1.DeleteHerdRequest{Name: c.args[0], Runs: runs})
 		}),
 	}
 	c.Flags().BoolVar(&runs, "runs", false, "also delete the herd's finished runs and their outputs")

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newHerdEgressCmd() *cobra.Command {
@@ -28,14 +27,10 @@ be *. A service on a cluster node can be allowed only by IP address, and only by
 		sub := &cobra.Command{
 			Use: x.use + " HERD HOST:PORT...", Short: x.short, Args: cobra.MinimumNArgs(2),
 			Example: "  runink herd egress " + x.use + " analytics db.example.org:5432 '*.amazonaws.com:443'",
-			RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-				req := &v1.HerdEgressRequest{Herd: args[0]}
-				x.set(req, args[1:])
-				h, err := v1.NewHerdServiceClient(api).Egress(c.Context(), req)
-				if err != nil {
-					return err
-				}
-				return emit(c, h, func(w io.Writer) {
+			RunE: withAPI(func(c *clusterCmd) error {
+				req := &v1.HerdEgressRequest{Herd: c.args[0]}
+				x.set(req, c.args[1:])
+				return emitReply(c, v1.NewHerdServiceClient(c).Egress, req, func(w io.Writer, h *v1.Herd) {
 					for _, r := range h.GetEgress() {
 						fmt.Fprintln(w, r)
 					}

@@ -55,7 +55,7 @@ automatically. Omit runink.node to use the same image on many machines.`,
 		Example: "  runink image sign --keys site-keys runink.cluster=prod runink.role=worker runink.join=10.0.0.11:7460 runink.ca=sha256:…",
 		RunE: func(c *cobra.Command, args []string) error {
 			if o.Keys == "" {
-				return errs.E(errs.Invalid, "sign image", "a value is required").WithField("--keys").WithHint("specify the directory created by `runink image keys`")
+				return missingFlag("sign image", "--keys").WithHint("specify the directory created by `runink image keys`")
 			}
 			o.KernelArgs = strings.Fields(strings.Join(args, " "))
 			s, err := secureboot.Sign(o)
@@ -82,7 +82,7 @@ and show the signed kernel arguments. The command does not require a key or a cl
 		Example: "  runink image verify build/signed --image build/metal",
 		RunE: func(c *cobra.Command, args []string) error {
 			if pin != "" && !nodecfg.IsPin(pin) {
-				return errs.E(errs.Invalid, "verify image", "%q is not \"sha256:\" followed by 64 hexadecimal digits", pin).WithField("--signer").WithHint("use the fingerprint printed by `runink image keys`")
+				return badFingerprint("verify image", "--signer", pin).WithHint("use the fingerprint printed by `runink image keys`")
 			}
 			s, err := secureboot.Verify(args[0], image, pin)
 			if err != nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/runink/runink/cmd/runink/admin/configfile"
 	"github.com/runink/runink/cmd/runink/admin/slurmimport"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/slurm/slurmconf"
@@ -29,14 +27,14 @@ with what will behave differently, and then lists what each setting was converte
 If any value is invalid, nothing is changed. The import deletes records only with --prune, and never counts
 usage twice, so you can repeat it, for example after more nodes have joined.`,
 		Example: "  runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if files.Conf == "" && len(files.Dumps) == 0 {
 				return badUsage(c, "--conf or --dump is required")
 			}
 			if !c.Flags().Changed("passwd") && !c.Flags().Changed("group") {
 				files.NameService = slurmimport.HostNames(c.Context())
 			}
-			cluster, err := slurmimport.ReadCluster(c.Context(), api)
+			cluster, err := slurmimport.ReadCluster(c.Context(), c.Client)
 			if err != nil {
 				return err
 			}
@@ -47,9 +45,9 @@ usage twice, so you can repeat it, for example after more nodes have joined.`,
 			verb := "Nothing was changed. Would import"
 			switch {
 			case file != "":
-				verb, err = "The cluster was not changed. Wrote to "+file, writeImport(c, api, plan, file)
+				verb, err = "The cluster was not changed. Wrote to "+file, writeImport(c, plan, file)
 			case !dryRun:
-				verb, err = "Imported", errs.Wrap("the import is incomplete and can be repeated", slurmimport.Apply(c.Context(), api, plan))
+				verb, err = "Imported", errs.Wrap("the import is incomplete and can be repeated", slurmimport.Apply(c.Context(), c.Client, plan))
 			}
 			if err != nil {
 				return err
@@ -71,11 +69,11 @@ usage twice, so you can repeat it, for example after more nodes have joined.`,
 	return c
 }
 
-func writeImport(c *cobra.Command, api *apiclient.Client, plan *slurmconf.Plan, file string) error {
+func writeImport(c *clusterCmd, plan *slurmconf.Plan, file string) error {
 	if _, err := os.Lstat(file); err == nil { // It may be an export, which has settings that Slurm lacks.
 		return errs.E(errs.Exists, "", "%s already exists", file).WithField("--write").WithHint("choose another name, or delete the file")
 	}
-	config, err := slurmimport.Configuration(c.Context(), api, plan)
+	config, err := slurmimport.Configuration(c.Context(), c.Client, plan)
 	if err != nil {
 		return err
 	}
@@ -84,14 +82,14 @@ func writeImport(c *cobra.Command, api *apiclient.Client, plan *slurmconf.Plan, 
 		return err
 	}
 	if len(plan.Usage) > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "notice: past usage is not configuration; after applying the file, run: runink import-slurm --dump %s\n", strings.Join(plan.UsageFiles, " --dump "))
+		eprintf(c, "notice: past usage is not configuration; after applying the file, run: runink import-slurm --dump %s\n", strings.Join(plan.UsageFiles, " --dump "))
 	}
 	for _, d := range plan.Deletions {
-		fmt.Fprintf(c.ErrOrStderr(), "notice: applying the file deletes %s %s only with --prune\n", d.Kind, d.Name)
+		eprintf(c, "notice: applying the file deletes %s %s only with --prune\n", d.Kind, d.Name)
 	}
 	for _, change := range plan.Labels {
 		if len(change.Remove) > 0 {
-			fmt.Fprintf(c.ErrOrStderr(), "notice: applying the file keeps the labels %v of node %s; remove them with `runink node label`\n", change.Remove, change.Name)
+			eprintf(c, "notice: applying the file keeps the labels %v of node %s; remove them with `runink node label`\n", change.Remove, change.Name)
 		}
 	}
 	return fsx.WriteFileAtomic(file, data, 0o644)

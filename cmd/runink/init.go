@@ -63,7 +63,7 @@ existing pipeline is never overwritten.`,
 			if err = errors.Join(err, f.Close()); err != nil {
 				return errs.Wrap(op, err)
 			}
-			fmt.Fprintf(c.OutOrStdout(), "wrote %s; run it with `runink run --local %s`\n", path, shellQuotePath(path))
+			printf(c, "wrote %s; run it with `runink run --local %s`\n", path, shellQuotePath(path))
 			return nil
 		},
 	}

@@ -2,15 +2,10 @@ package main
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
@@ -18,9 +13,8 @@ import (
 // newInstallCmd returns the command that prints the kernel arguments for installing a node. The operator runs it on
 // another machine, because the target machine has no shell and does not belong to any cluster before its first boot.
 func newInstallCmd() *cobra.Command {
-	var disk, wipe, role string
-	var ttl time.Duration
-	var quiet bool
+	var disk, wipe string
+	var token tokenFlags
 	c := &cobra.Command{
 		Use: "install NAME --disk DISK", Short: "Print the kernel arguments that install a node to disk", Args: exactArgs(1, "NAME"),
 		Long: `Create a join token for a node and print the kernel arguments that install it. A machine that boots from
@@ -33,41 +27,32 @@ refuses to install, and shows the disk's contents and the --wipe value needed to
 With -q, print only the kernel arguments, in the form that "bin/runink-image iso" accepts.`,
 		Example: `  runink install n7 --disk /dev/sda
   runink install n7 --disk serial:S3Z8NB0K --wipe serial:S3Z8NB0K`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			if err := checkDuration("--ttl", ttl, 15*time.Minute); err != nil {
+		RunE: withAPI(func(c *clusterCmd) error {
+			if err := token.check(); err != nil {
 				return err
 			}
 			installArgs, err := installKernelArgs("--disk", disk, wipe)
 			if err != nil {
 				return err
 			}
-			note := replacementNote(c, api, args[0])
-			resp, err := v1.NewNodeServiceClient(api).CreateToken(c.Context(), &v1.CreateTokenRequest{
-				Node: args[0], Role: role, TtlSeconds: int64(ttl / time.Second),
-			})
+			resp, err := token.create(c, c.args[0])
 			if err != nil {
 				return err
 			}
-			fmt.Fprint(c.ErrOrStderr(), note)
 			resp.CommandLine = strings.Join(append([]string{resp.GetCommandLine()}, installArgs...), " ")
-			if quiet {
-				fmt.Fprintln(c.OutOrStdout(), resp.GetCommandLine())
+			if token.quiet {
+				printLine(c, resp.GetCommandLine())
 				return nil
 			}
-			return emit(c, resp, func(w io.Writer) {
-				fmt.Fprintf(w, "Token %s admits node %s as %s, once, until %s.\nBoot the machine from an ISO, or over the network, with this on its kernel command line:\n\n  %s\n",
-					resp.GetId(), args[0], role, formatTime(resp.GetExpires()), resp.GetCommandLine())
-			})
+			return emitf(c, resp, "Token %s admits node %s as %s, once, until %s.\nBoot the machine from an ISO, or over the network, with this on its kernel command line:\n\n  %s\n",
+				resp.GetId(), c.args[0], token.role, formatTime(resp.GetExpires()), resp.GetCommandLine())
 		}),
 	}
 	c.Flags().StringVar(&disk, "disk", "", "disk to install to: /dev/NAME, serial:… or wwn:…")
 	c.Flags().StringVar(&wipe, "wipe", "", "identifier of the disk, to confirm that its contents can be erased")
-	c.Flags().StringVar(&role, "role", "worker", "node role: control, worker or control+worker")
-	c.Flags().DurationVar(&ttl, "ttl", 15*time.Minute, "token lifetime, up to 15m")
-	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the kernel arguments")
+	token.add(c)
 	addClientFlags(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // installKernelArgs returns the kernel arguments for disk and wipe. It validates them as the machine will when it

@@ -9,8 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/clibase"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/overview"
@@ -34,30 +32,18 @@ followed by COMPLETE, FAIL or ABORT once the run has finished.`,
 		Example: `  runink lineage 1hkz3v0c8q2m4x7a
   runink lineage 1hkz3v0c8q2m4x7a -o openlineage
   runink lineage --down analytics/file://data/airports.csv`,
-		Args: func(c *cobra.Command, args []string) error {
-			if len(args) > 1 {
-				return errs.E(errs.Invalid, c.CommandPath(), "expected at most one run or dataset").WithHint("see `%s --help`", c.CommandPath())
-			}
-			return nil
-		},
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			cl := v1.NewGovernanceServiceClient(api)
-			form, err := c.Flags().GetString("output")
-			if err != nil {
-				return err
-			}
+		Args: atMostOneArg("run or dataset"),
+		RunE: withAPI(func(c *clusterCmd) error {
+			cl := v1.NewGovernanceServiceClient(c)
+			form := outputForm(c)
 			if form == formOpenLineage {
-				return printOpenLineage(c, cl, args, up || down || depth != 0 || column != "")
+				return printOpenLineage(c, cl, c.args, up || down || depth != 0 || column != "")
 			}
-			if len(args) == 0 {
+			if len(c.args) == 0 {
 				if column != "" {
-					return errs.E(errs.Invalid, c.CommandPath(), "this flag requires a dataset").WithField("--column").WithHint("runink lineage HERD/URI --column %s", column)
+					return badInput(c, "this flag requires a dataset").WithField("--column").WithHint("runink lineage HERD/URI --column %s", column)
 				}
-				l, err := cl.ListDatasets(c.Context(), &v1.ListDatasetsRequest{})
-				if err != nil {
-					return err
-				}
-				return emit(c, l, func(w io.Writer) {
+				return emitReply(c, cl.ListDatasets, &v1.ListDatasetsRequest{}, func(w io.Writer, l *v1.ListDatasetsResponse) {
 					row(w, "DATASET", "ROWS", "CONTRACT", "RUN", "TIME")
 					for _, d := range l.Datasets {
 						row(w, d.Name, d.Rows, d.Contract, d.Run, formatTime(d.Time))
@@ -65,10 +51,10 @@ followed by COMPLETE, FAIL or ABORT once the run has finished.`,
 				})
 			}
 			req := &v1.LineageRequest{Depth: depth, Column: column}
-			if strings.Contains(args[0], "/") {
-				req.Root = &v1.LineageRequest_Dataset{Dataset: args[0]}
+			if strings.Contains(c.args[0], "/") {
+				req.Root = &v1.LineageRequest_Dataset{Dataset: c.args[0]}
 			} else {
-				req.Root = &v1.LineageRequest_Run{Run: args[0]}
+				req.Root = &v1.LineageRequest_Run{Run: c.args[0]}
 			}
 			switch {
 			case up && !down:
@@ -97,7 +83,7 @@ followed by COMPLETE, FAIL or ABORT once the run has finished.`,
 const formOpenLineage = "openlineage"
 
 // printOpenLineage prints a run's events, one per line.
-func printOpenLineage(c *cobra.Command, cl v1.GovernanceServiceClient, args []string, filtered bool) error {
+func printOpenLineage(c command, cl v1.GovernanceServiceClient, args []string, filtered bool) error {
 	const op = "lineage"
 	if len(args) == 0 || strings.Contains(args[0], "/") {
 		return errs.E(errs.Invalid, op, "OpenLineage output requires a run").WithField("-o").
@@ -230,7 +216,7 @@ func (t *lineageTree) node(w io.Writer, id, prefix, childPrefix string, rows int
 	if len(runs) > 0 {
 		line += "  run " + strings.Join(runs, ", ")
 	}
-	line = string(clibase.AppendEscaped(nil, []byte(line), ""))
+	line = sanitize(line)
 	if t.seen[id] && len(t.edges[id]) > 0 {
 		fmt.Fprintln(w, line+"  (as above)")
 		return

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -25,19 +24,19 @@ are sent later.`,
 		Example: `  runink herd egress allow analytics marquez.example.com:5000
   runink lineage endpoint analytics --to http://marquez.example.com:5000
   runink lineage endpoint analytics --to none`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			files, err := flagFiles(c, "ca")
 			if err != nil {
 				return err
 			}
-			req.Herd, req.Ca = args[0], files["ca"]
-			client, hasOtherSettings := v1.NewOpenLineageServiceClient(api), req.Ca != "" || req.Secret != "" || req.History
+			req.Herd, req.Ca = c.args[0], files["ca"]
+			client, hasOtherSettings := v1.NewOpenLineageServiceClient(c), req.Ca != "" || req.Secret != "" || req.History
 			var e *v1.LineageEndpoint
 			switch {
 			case req.Url == "" && !hasOtherSettings && !c.Flags().Changed("to"):
 				e, err = client.GetEndpoint(c.Context(), &v1.GetLineageEndpointRequest{Herd: req.Herd})
 			case req.Url == "":
-				return errs.E(errs.Invalid, c.CommandPath(), "an endpoint URL is required").WithField("--to").WithHint("specify all settings together with --to URL")
+				return badInput(c, "an endpoint URL is required").WithField("--to").WithHint("specify all settings together with --to URL")
 			case req.Url == "none" && !hasOtherSettings:
 				req.Url = ""
 				fallthrough
@@ -47,7 +46,7 @@ are sent later.`,
 			if err != nil {
 				return err
 			}
-			return emit(c, e, func(w io.Writer) { printLineageEndpoint(w, e) })
+			return emitUsing(c, e, printLineageEndpoint)
 		}),
 	}
 	f := c.Flags()
@@ -55,8 +54,7 @@ are sent later.`,
 	f.StringVar(&req.Secret, "secret", "", "`PATH` of the herd secret to send as a bearer token")
 	f.String("ca", "", "PEM `FILE` with the root CA for the endpoint's certificate (default: public root CAs)")
 	f.BoolVar(&req.History, "history", false, "also send events for earlier runs")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func printLineageEndpoint(w io.Writer, e *v1.LineageEndpoint) {
@@ -82,12 +80,12 @@ func newLineagePostCmd() *cobra.Command {
 		Long: `Read events in the format of OpenLineage's file transport, a sequence of JSON objects, and post them to
 the cluster. The command stops at the first rejected event. It is safe to post the same file again.`,
 		Example: "  runink lineage post events.jsonl --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			in := c.InOrStdin()
-			if args[0] != "-" {
-				f, err := os.Open(args[0])
+			if c.args[0] != "-" {
+				f, err := os.Open(c.args[0])
 				if err != nil {
-					return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithHint("specify a file with OpenLineage events")
+					return badInput(c, "%w", err).WithHint("specify a file with OpenLineage events")
 				}
 				defer f.Close()
 				in = f
@@ -102,10 +100,10 @@ the cluster. The command stops at the first rejected event. It is safe to post t
 				if err != nil {
 					err = errs.E(errs.Invalid, "", "invalid JSON: %w", err).WithHint("fix the file and post it again")
 				} else {
-					_, err = v1.NewOpenLineageServiceClient(api).Post(c.Context(), &v1.PostLineageRequest{Herd: herd, Event: event})
+					_, err = v1.NewOpenLineageServiceClient(c).Post(c.Context(), &v1.PostLineageRequest{Herd: herd, Event: event})
 				}
 				if err != nil {
-					return errs.Wrap(fmt.Sprintf("post event %d of %s", n+1, args[0]), err)
+					return errs.Wrap(fmt.Sprintf("post event %d of %s", n+1, c.args[0]), err)
 				}
 			}
 		}),

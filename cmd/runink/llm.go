@@ -11,8 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 )
 
 func newLLMCmd() *cobra.Command {
@@ -22,23 +20,21 @@ func newLLMCmd() *cobra.Command {
 server that implements the OpenAI chat completions API.`,
 		Example: "  runink llm provider list",
 	}
-	provider := &cobra.Command{
+	provider := clientGroup(&cobra.Command{
 		Use: "provider", Short: "Manage the model providers for a herd's @llm steps",
 		Long: `A provider belongs to a herd. The herd's @llm steps can connect to the provider's address without an
 entry in the egress allow-list.`,
 		Example: "  runink llm provider put gateway --herd analytics --url https://llm.example.org/v1",
-	}
-	addClientFlags(provider)
-	provider.AddCommand(newProviderPutCmd(), newProviderListCmd(), newProviderDeleteCmd())
+	}, newProviderPutCmd(), newProviderListCmd(), newProviderDeleteCmd())
 	c.AddCommand(provider, newLLMEvalCmd())
 	return c
 }
 
-func requireProviderHerd(c *cobra.Command, herd string) error {
+func requireProviderHerd(c command, herd string) error {
 	if herd != "" {
 		return nil
 	}
-	return errs.E(errs.Invalid, c.CommandPath(), "a herd is required").WithField("--herd").WithHint("add --herd NAME")
+	return badInput(c, "a herd is required").WithField("--herd").WithHint("add --herd NAME")
 }
 
 func newProviderPutCmd() *cobra.Command {
@@ -57,27 +53,23 @@ program as one of your batch jobs when a step needs it, restarts it if it exits,
 --idle time. The program receives only the environment variables given with --env.`,
 		Example: `  runink llm provider put gateway --herd analytics --url https://llm.example.org/v1 --price 'gpt-4o-mini=0.15/0.60 USD'
   runink llm provider put local --herd analytics --port 8080 --gpus 1 --mem 8Gi -- llama-server -m /models/small.gguf --port 8080`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
+		RunE: withAPI(func(c *clusterCmd) (err error) {
 			if err := requireProviderHerd(c, req.Herd); err != nil {
 				return err
 			}
-			req.Name = args[0]
+			req.Name = c.args[0]
 			if timeout != 0 {
 				req.Timeout = durationpb.New(timeout)
 			}
 			if req.Ca, err = readCAFile(c, ca); err != nil {
 				return err
 			}
-			if len(args) > 1 {
-				if req.Program, err = server.program(c, req, args[1:]); err != nil {
+			if len(c.args) > 1 {
+				if req.Program, err = server.program(c, req, c.args[1:]); err != nil {
 					return err
 				}
 			}
-			p, err := v1.NewLLMServiceClient(api).PutProvider(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, p, func(w io.Writer) { printProviders(w, p) })
+			return emitReply(c, v1.NewLLMServiceClient(c).PutProvider, req, func(w io.Writer, p *v1.LLMProvider) { printProviders(w, p) })
 		}),
 	}
 	f := c.Flags()
@@ -89,8 +81,7 @@ program as one of your batch jobs when a step needs it, restarts it if it exits,
 	f.BoolVar(&req.Stream, "stream", false, "request streamed responses, for gateways that close idle connections")
 	f.StringVar(&req.Options, "options", "", `JSON object merged into each request, such as {"reasoning_effort": "low"}; null removes a key`)
 	server.add(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func printProviders(w io.Writer, providers ...*v1.LLMProvider) {
@@ -111,29 +102,23 @@ func newProviderListCmd() *cobra.Command {
 	req := &v1.ListLLMProvidersRequest{}
 	c := &cobra.Command{
 		Use: "list", Short: "List providers with their prices and program status", Args: cobra.NoArgs, Example: "  runink llm provider list --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewLLMServiceClient(api).ListProviders(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) { printProviders(w, resp.GetProviders()...) })
-		}),
+		RunE: replyPrinter(v1.NewLLMServiceClient, v1.LLMServiceClient.ListProviders, req,
+			func(w io.Writer, resp *v1.ListLLMProvidersResponse) { printProviders(w, resp.GetProviders()...) }),
 	}
-	c.Flags().StringVar(&req.Herd, "herd", "", "filter by herd")
-	addOutputFlag(c)
-	return c
+	addHerdFilter(c, &req.Herd)
+	return withOutputFlag(c)
 }
 
 func newProviderDeleteCmd() *cobra.Command {
 	req := &v1.DeleteLLMProviderRequest{}
 	c := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a provider and stop its program", Args: exactArgs(1, "one NAME"), Example: "  runink llm provider delete gateway --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if err := requireProviderHerd(c, req.Herd); err != nil {
 				return err
 			}
-			req.Name = args[0]
-			if _, err := v1.NewLLMServiceClient(api).DeleteProvider(c.Context(), req); err != nil {
+			req.Name = c.args[0]
+			if err := invoke(c, v1.NewLLMServiceClient(c).DeleteProvider, req); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "deleted provider %s from herd %s\n", req.Name, req.Herd)

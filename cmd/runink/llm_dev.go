@@ -57,7 +57,7 @@ func (d *devCluster) putProvider(ctx context.Context, b *plan.Block, herd string
 			return err
 		}
 	}
-	fmt.Fprintf(d.c.ErrOrStderr(), "provider %s of herd %s is %s\n", p.Name, herd, p.URL)
+	eprintf(d.c, "provider %s of herd %s is %s\n", p.Name, herd, p.URL)
 	if key == "" || b.Auth() == "" {
 		return nil
 	}

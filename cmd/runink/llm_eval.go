@@ -52,8 +52,7 @@ cost include cached responses.`,
 	fl.StringVar(&f.step, "step", "", "@llm step to evaluate, if there is more than one")
 	fl.StringVar(&f.scenario, "scenario", "", "scenario to use, if there is more than one")
 	fl.StringToStringVar(&f.params, "param", nil, "pipeline parameter, as name=value")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 type evalVariant struct {

@@ -55,7 +55,7 @@ func checkProviderArgs(c *cobra.Command, args []string) error {
 	return nil
 }
 
-func (f *serverFlags) program(c *cobra.Command, req *v1.PutLLMProviderRequest, args []string) (*v1.LLMProgram, error) {
+func (f *serverFlags) program(c command, req *v1.PutLLMProviderRequest, args []string) (*v1.LLMProgram, error) {
 	switch {
 	case f.port < 1024:
 		return nil, badUsage(c, "a program requires --port, set to its listening port (1024 to 65535)")

@@ -34,11 +34,11 @@ you use it and the provider confirms your account.
 On a machine without a browser, --device prints a code to enter on another machine.`,
 		Example: "  runink login\n  runink login --device",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, name, ctx, err := loadContext(c)
+			cc, err := loadContext(c)
 			if err != nil {
 				return err
 			}
-			api, err := dialAs(c, cfg, name, ctx, "", nil)
+			api, err := cc.dialAs("", nil)
 			if err != nil {
 				return err
 			}
@@ -51,10 +51,10 @@ On a machine without a browser, --device prints a code to enter on another machi
 			if err != nil {
 				return err
 			}
-			if _, err := saveSession(name, s); err != nil {
+			if _, err := saveSession(cc.name, s); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "logged in to %s as %s, %s\n", name, sanitize(s.GetName()), rolesOf(s))
+			printf(c, "logged in to %s as %s, %s\n", cc.name, sanitize(s.GetName()), rolesOf(s))
 			return nil
 		},
 	}
@@ -67,14 +67,14 @@ func newLogoutCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "logout", Short: "Log out of the cluster", Args: cobra.NoArgs, Example: "  runink logout",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, name, ctx, err := loadContext(c)
+			cc, err := loadContext(c)
 			if err != nil {
 				return err
 			}
-			if ctx.Session == nil {
-				return errs.E(errs.NotFound, "logout", "not logged in to %s", name).WithHint("run `runink login` to log in")
+			if cc.Session == nil {
+				return errs.E(errs.NotFound, "logout", "not logged in to %s", cc.name).WithHint("run `runink login` to log in")
 			}
-			api, err := dialAs(c, cfg, name, ctx, ctx.Session.Token, nil)
+			api, err := cc.dialAs(cc.Session.Token, nil)
 			if err != nil {
 				return err
 			}
@@ -83,10 +83,10 @@ func newLogoutCmd() *cobra.Command {
 			if _, err := v1.NewLoginServiceClient(api).RevokeSession(c.Context(), &v1.RevokeSessionRequest{}); err != nil && !errors.Is(err, errs.Unauthenticated) {
 				return err
 			}
-			if _, err := saveSession(name, nil); err != nil {
+			if _, err := saveSession(cc.name, nil); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "logged out of %s\n", name)
+			printf(c, "logged out of %s\n", cc.name)
 			return nil
 		},
 	}
@@ -140,7 +140,7 @@ func loginWithBrowser(c *cobra.Command, api v1.LoginServiceClient) (*v1.LoginSes
 		_ = server.Shutdown(ctx) // may time out if the browser keeps its connection open
 		<-served
 	}()
-	fmt.Fprintf(c.ErrOrStderr(), "Log in at this address:\n\n  %s\n\n", login.GetUrl())
+	eprintf(c, "Log in at this address:\n\n  %s\n\n", login.GetUrl())
 	openBrowser(login.GetUrl())
 	select {
 	case a := <-codes:
@@ -222,7 +222,7 @@ func loginWithDeviceCode(c *cobra.Command, api v1.LoginServiceClient) (*v1.Login
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "Open this address on any machine, and enter the code %s if prompted:\n\n  %s\n\n", sanitize(login.GetUserCode()), login.GetUrl())
+	eprintf(c, "Open this address on any machine, and enter the code %s if prompted:\n\n  %s\n\n", sanitize(login.GetUserCode()), login.GetUrl())
 	for {
 		select {
 		case <-time.After(time.Duration(max(login.GetIntervalSeconds(), 1)) * time.Second):

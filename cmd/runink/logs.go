@@ -11,9 +11,9 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/clibase"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/logsearch"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/units"
 )
@@ -37,21 +37,21 @@ all slices. --search also works with -f.`,
   runink logs 1hkz3v0c8q2m4x7a join-airport`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 || len(args) > 2 {
-				return errs.E(errs.Invalid, c.CommandPath(), "expected RUN [SLICE], got %d argument(s)", len(args)).WithHint("see `%s --help`", c.CommandPath())
+				return badUsage(c, "expected RUN [SLICE], got %d argument(s)", len(args))
 			}
 			return nil
 		},
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Id = args[0]
-			if len(args) == 2 {
-				req.Slice = args[1]
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Id = c.args[0]
+			if len(c.args) == 2 {
+				req.Slice = c.args[1]
 			}
 			pattern, err := logsearch.Compile(search, isRegexp)
 			if err != nil {
 				return err
 			}
 			req.AllAttempts = req.AllAttempts || pattern != nil
-			return copyLogs(c, v1.NewRunServiceClient(api), req, pattern, clibase.IsTerminal(c.OutOrStdout()) && clibase.IsTerminal(c.ErrOrStderr()))
+			return copyLogs(c, v1.NewRunServiceClient(c), req, pattern, clibase.IsTerminal(c.OutOrStdout()) && clibase.IsTerminal(c.ErrOrStderr()))
 		}),
 	}
 	addClientFlags(c)
@@ -75,7 +75,7 @@ type logStream struct {
 // copyLogs prints logs until the server ends the stream. After a leader change it reconnects, resumes at the
 // attempts that it was reading, and skips output that it has already printed. If interactive is set, it prints a
 // note when the logs are empty.
-func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest, pattern *logsearch.Pattern, interactive bool) error {
+func copyLogs(c command, api v1.RunServiceClient, req *v1.RunLogsRequest, pattern *logsearch.Pattern, interactive bool) error {
 	streams := map[logKey]*logStream{}
 	out, found := c.OutOrStdout(), false
 	for failures := 0; ; failures++ {
@@ -97,7 +97,7 @@ func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest,
 				if err := st.end(out); err != nil {
 					return err
 				}
-				fmt.Fprintln(c.ErrOrStderr(), gapMessage(chunk, st.offset, gap))
+				eprintLine(c, gapMessage(chunk, st.offset, gap))
 			}
 			if err := st.print(out, chunk); err != nil {
 				return err
@@ -110,9 +110,9 @@ func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest,
 				}
 			}
 			if interactive && len(streams) == 0 && c.Context().Err() == nil {
-				fmt.Fprintln(c.ErrOrStderr(), noLogsMessage(req))
+				eprintLine(c, noLogsMessage(req))
 			} else if interactive && !found && pattern != nil && c.Context().Err() == nil {
-				fmt.Fprintln(c.ErrOrStderr(), "no matching lines")
+				eprintf(c, "no matching lines\n")
 			}
 			return nil
 		}
@@ -154,11 +154,7 @@ func resumeEpochs(streams map[logKey]*logStream) map[string]uint64 {
 	type span struct{ first, last uint64 }
 	seen := map[string]map[string]span{} // by slice and stream
 	for k := range streams {
-		byStream := seen[k.slice]
-		if byStream == nil {
-			byStream = map[string]span{}
-			seen[k.slice] = byStream
-		}
+		byStream := mapsx.Inner(seen, k.slice)
 		s, ok := byStream[k.stream]
 		if !ok {
 			s = span{k.epoch, k.epoch}

@@ -9,13 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
 )
 
 func newNodeMachinesCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "machines", Short: "List admitted and pending network-boot machines", Args: cobra.NoArgs,
 		Long: `List the machines that have sent a boot request to a netboot service and are waiting to be admitted, and
 the admitted machines with their node names. A pending machine is removed from the list one hour after its
@@ -24,12 +22,8 @@ last request. Machines that join by TPM attestation are listed as tpm:….
 After the table, the output lists the disks of pending machines. If a machine was rejected or its state
 disk is locked, it also shows the reason and the next step.`,
 		Example: "  runink node machines",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewMachineServiceClient(api).List(c.Context(), &v1.ListMachinesRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewMachineServiceClient, v1.MachineServiceClient.List, &v1.ListMachinesRequest{},
+			func(w io.Writer, resp *v1.ListMachinesResponse) {
 				row(w, "MACHINE", "STATE", "NODE", "ROLE", "MAC", "UUID", "FIRMWARE", "LAST SEEN")
 				for _, m := range resp.GetMachines() {
 					row(w, m.GetId(), m.GetState(), m.GetNode(), m.GetRole(), m.GetMac(), m.GetUuid(), m.GetFirmware(), formatTime(m.GetLastSeen()))
@@ -42,11 +36,8 @@ disk is locked, it also shows the reason and the next step.`,
 						fmt.Fprintf(w, "\n%s: %s\n  what to do: %s\n", cmp.Or(m.GetNode(), m.GetId()), m.GetProblem(), m.GetNextStep())
 					}
 				}
-			})
-		}),
-	}
-	addOutputFlag(c)
-	return c
+			}),
+	})
 }
 
 func newNodeAdmitCmd() *cobra.Command {
@@ -69,11 +60,11 @@ token (see docs/operate/tpm.md).`,
   runink node admit 52:54:00:12:34:56 --node n7 --install /dev/sda
   runink node admit 4c4c4544-0042-3510-8052-b4c04f4d4b32 --node n8
   runink node admit tpm:5f1c0e7a9b3d4c62a8e07d1b6f29c354 --node n9`,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if req.Node == "" {
-				return errs.E(errs.Invalid, "node admit", "a value is required").WithField("--node").WithHint("specify the machine's node name, such as --node n7")
+				return missingFlag("node admit", "--node").WithHint("specify the machine's node name, such as --node n7")
 			}
-			req.Id, req.Install, req.Wipe = args[0], "", wipe
+			req.Id, req.Install, req.Wipe = c.args[0], "", wipe
 			if disk != "" || wipe != "" {
 				kernelArgs, err := installKernelArgs("--install", disk, wipe)
 				if err != nil {
@@ -83,23 +74,15 @@ token (see docs/operate/tpm.md).`,
 					req.Install = strings.TrimPrefix(kernelArgs[0], nodecfg.Prefix+"install=")
 				}
 			}
-			m, err := v1.NewMachineServiceClient(api).Admit(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, m, func(w io.Writer) {
+			return emitReply(c, v1.NewMachineServiceClient(c).Admit, req, func(w io.Writer, m *v1.Machine) {
 				row(w, "machine", m.GetId())
 				row(w, "state", m.GetState())
 				row(w, "node", m.GetNode())
 				row(w, "role", m.GetRole())
 				row(w, "mac", m.GetMac())
 				row(w, "uuid", m.GetUuid())
-				if m.GetInstall() != "" {
-					row(w, "install", m.GetInstall())
-				}
-				if m.GetWipe() != "" {
-					row(w, "wipe", m.GetWipe())
-				}
+				optionalRow(w, "install", m.GetInstall())
+				optionalRow(w, "wipe", m.GetWipe())
 			})
 		}),
 	}
@@ -107,8 +90,7 @@ token (see docs/operate/tpm.md).`,
 	c.Flags().StringVar(&disk, "install", "", "disk to install to: /dev/NAME, serial:… or wwn:…")
 	c.Flags().StringVar(&wipe, "wipe", "", "identifier of the disk, to confirm that its contents can be erased")
 	c.Flags().StringVar(&req.Role, "role", "worker", "node role: worker, or for a machine with a TPM also control or control+worker")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newNodeReadmitCmd() *cobra.Command {
@@ -118,9 +100,8 @@ func newNodeReadmitCmd() *cobra.Command {
 with the fingerprints of their keys. This command lets such a worker join again with its key, which
 it does within a minute. It cannot bring back a node that was removed.`,
 		Example: "  runink node readmit n7 sha256:3f…",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewMachineServiceClient(api).Readmit(c.Context(), &v1.ReadmitNodeRequest{Name: args[0], Key: args[1]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewMachineServiceClient(c).Readmit, &v1.ReadmitNodeRequest{Name: c.args[0], Key: c.args[1]})
 		}),
 	}
 }
@@ -131,9 +112,8 @@ func newNodeForgetCmd() *cobra.Command {
 		Long: `Delete a machine's record and any unused token, or remove the machine from the pending list. If it has
 already joined, it remains a node until you run "runink node remove".`,
 		Example: "  runink node forget 52:54:00:12:34:56",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewMachineServiceClient(api).Forget(c.Context(), &v1.ForgetMachineRequest{Id: args[0]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewMachineServiceClient(c).Forget, &v1.ForgetMachineRequest{Id: c.args[0]})
 		}),
 	}
 }

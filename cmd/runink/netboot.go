@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
@@ -48,10 +46,10 @@ key and creates no tokens.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			const op = "netboot"
 			if listen == "" {
-				return errs.E(errs.Invalid, op, "a value is required").WithField("--listen").WithHint("specify this host's address on the machines' network, such as --listen 10.0.0.5")
+				return missingFlag(op, "--listen").WithHint("specify this host's address on the machines' network, such as --listen 10.0.0.5")
 			}
 			if cfg.Image == "" {
-				return errs.E(errs.Invalid, op, "a value is required").WithField("--image").WithHint("specify the directory created by `make metal`, such as --image build/metal")
+				return missingFlag(op, "--image").WithHint("specify the directory created by `make metal`, such as --image build/metal")
 			}
 			var err error
 			if cfg.Address, cfg.HTTPPort, err = netbootAddress(listen); err != nil {
@@ -110,12 +108,12 @@ func serveForCluster(c *cobra.Command, cfg netboot.Config) error {
 }
 
 func dialAsBootServer(c *cobra.Command) (*apiclient.Client, *rotate.Follower, error) {
-	cfg, name, cc, err := loadContext(c)
+	cc, err := loadContext(c)
 	if err != nil {
 		return nil, nil, err
 	}
-	trust := &rotate.Follower{TimeScale: cc.TimeScale, Log: slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))}
-	if trust.Options, err = tlsOptions(cfg, name, cc); err != nil {
+	trust := &rotate.Follower{TimeScale: cc.TimeScale, Log: stderrLog(c)}
+	if trust.Options, err = cc.tlsOptions(); err != nil {
 		return nil, nil, err
 	}
 	trust.Save = func(st *v1.ClusterStatusResponse) error {
@@ -123,24 +121,24 @@ func dialAsBootServer(c *cobra.Command) (*apiclient.Client, *rotate.Follower, er
 		if err != nil {
 			return err
 		}
-		return rotate.UpdateTrust(current, name, st, c.ErrOrStderr())
+		return rotate.UpdateTrust(current, cc.name, st, c.ErrOrStderr())
 	}
-	if key := apiKeyOf(cc); key != "" {
-		api, err := dialWithTLS(c, cfg, name, cc, key, trust.TLS())
+	if key := apiKeyOf(cc.Context); key != "" {
+		api, err := cc.dialWithTLS(key, trust.TLS())
 		return api, trust, err
 	}
-	api, err := dialContext(c, cfg, name, cc) // a person's credentials; a new root takes effect at the next start
+	api, err := cc.dial() // a person's credentials; a new root takes effect at the next start
 	return api, trust, err
 }
 
 func serveNetboot(c *cobra.Command, cfg netboot.Config) error {
-	cfg.Log = slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+	cfg.Log = stderrLog(c)
 	nodecmd.ReduceGCPercent()
 	s, err := netboot.Open(cfg)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.OutOrStdout(), "serving machines on the network of %s; press Ctrl-C to stop\n", cfg.Address)
+	printf(c, "serving machines on the network of %s; press Ctrl-C to stop\n", cfg.Address)
 	return s.Serve(c.Context())
 }
 

@@ -7,25 +7,15 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newNetpolCmd() *cobra.Command {
-	c := &cobra.Command{
-		Use: "netpol", Short: "Inspect the network policy",
-		Example: "  runink netpol explain 1hkz3v0c8q2m4x7a",
-	}
-	addClientFlags(c)
-	explain := &cobra.Command{
+	explain := withOutputFlag(&cobra.Command{
 		Use: "explain RUN", Short: "Show what a run's slices can connect to, and why", Args: exactArgs(1, "one RUN"),
 		Long:    "Show the destinations that a run's slices can connect to, and why. All other connections are blocked.",
 		Example: "  runink netpol explain 1hkz3v0c8q2m4x7a",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			e, err := v1.NewRunServiceClient(api).Explain(c.Context(), &v1.ExplainRunRequest{Id: args[0]})
-			if err != nil {
-				return err
-			}
-			return emit(c, e, func(w io.Writer) {
+		RunE: withAPI(func(c *clusterCmd) error {
+			return emitReply(c, v1.NewRunServiceClient(c).Explain, &v1.ExplainRunRequest{Id: c.args[0]}, func(w io.Writer, e *v1.ExplainRunResponse) {
 				if len(e.Reaches) == 0 {
 					fmt.Fprintln(w, "the run's slices make no connections")
 					return
@@ -41,8 +31,9 @@ func newNetpolCmd() *cobra.Command {
 				}
 			})
 		}),
-	}
-	addOutputFlag(explain)
-	c.AddCommand(explain)
-	return c
+	})
+	return clientGroup(&cobra.Command{
+		Use: "netpol", Short: "Inspect the network policy",
+		Example: "  runink netpol explain 1hkz3v0c8q2m4x7a",
+	}, explain)
 }

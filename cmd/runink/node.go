@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/health"
 	"github.com/runink/runink/internal/mapsx"
@@ -35,12 +33,12 @@ func newNodeListCmd() *cobra.Command {
 	var stale bool
 	c := &cobra.Command{
 		Use: "list", Short: "List nodes", Args: cobra.NoArgs, Example: "  runink node list -o yaml",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			req := &v1.ListNodesRequest{}
 			if stale {
 				req.Consistency = v1.Consistency_CONSISTENCY_STALE
 			}
-			resp, err := v1.NewNodeServiceClient(api).List(c.Context(), req)
+			resp, err := v1.NewNodeServiceClient(c).List(c.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -48,7 +46,7 @@ func newNodeListCmd() *cobra.Command {
 			defer func() {
 				printNodeProblems(c.ErrOrStderr(), inTable)
 				if inTable != nil && !stale {
-					printMachineProblems(c, api)
+					printMachineProblems(c)
 				}
 			}()
 			return emit(c, resp, func(w io.Writer) {
@@ -58,8 +56,7 @@ func newNodeListCmd() *cobra.Command {
 		}),
 	}
 	c.Flags().BoolVar(&stale, "stale", false, "allow a stale response from any control node instead of the leader")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func printNodeTable(w io.Writer, nodes []*v1.Node) {
@@ -111,28 +108,24 @@ func formatLabels(m map[string]string) string {
 }
 
 func newNodeGetCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "get NODES", Short: "Show nodes", Args: exactArgs(1, "NODES"), Example: "  runink node get n2",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			nodes, err := nodelist.Lookup(c.Context(), api, args[0])
+		RunE: withAPI(func(c *clusterCmd) error {
+			nodes, err := nodelist.Lookup(c.Context(), c.Client, c.args[0])
 			if err != nil {
 				return err
 			}
-			return emitNodes(c, args[0], nodes)
+			return emitNodes(c, c.args[0], nodes)
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
-func emitNode(c *cobra.Command, n *v1.Node) error {
+func emitNode(c command, n *v1.Node) error {
 	return emit(c, n, func(w io.Writer) {
 		row(w, "name", n.GetName())
 		row(w, "role", n.GetRole())
 		row(w, "state", nodeState(n))
-		if n.GetDrainReason() != "" {
-			row(w, "drain reason", n.GetDrainReason())
-		}
+		optionalRow(w, "drain reason", n.GetDrainReason())
 		row(w, "addresses", strings.Join(n.GetAddresses(), " "))
 		row(w, "prefix", n.GetPrefix())
 		row(w, "labels", formatLabels(n.GetLabels()))
@@ -177,42 +170,39 @@ func newNodeDrainCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "drain NODES --reason TEXT", Short: "Move work off nodes and stop scheduling on them", Args: exactArgs(1, "NODES"),
 		Example: "  runink node drain n2 --reason 'new disk'\n  runink node drain 'n[3-4],gpu[01-08]' --reason cooling",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if reason == "" {
-				return errs.E(errs.Invalid, "node drain", "a value is required").WithField("--reason").
+				return missingFlag("node drain", "--reason").
 					WithHint("record the reason for other operators, such as --reason 'new disk'")
 			}
-			return changeNodes(c, api, args[0], func(name string) (*v1.Node, error) {
-				return v1.NewNodeServiceClient(api).Drain(c.Context(), &v1.DrainNodeRequest{Name: name, Reason: reason, Down: down})
+			return changeNodes(c, c.args[0], func(name string) (*v1.Node, error) {
+				return v1.NewNodeServiceClient(c).Drain(c.Context(), &v1.DrainNodeRequest{Name: name, Reason: reason, Down: down})
 			})
 		}),
 	}
 	c.Flags().StringVar(&reason, "reason", "", "reason for the drain, shown to other operators")
 	c.Flags().BoolVar(&down, "down", false, "requeue the jobs of a lost node now; make sure that the machine is off")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newNodeResumeCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "resume NODES", Short: "Resume scheduling on drained nodes", Args: exactArgs(1, "NODES"), Example: "  runink node resume n2",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			return changeNodes(c, api, args[0], func(name string) (*v1.Node, error) {
-				return v1.NewNodeServiceClient(api).Resume(c.Context(), &v1.ResumeNodeRequest{Name: name})
+		RunE: withAPI(func(c *clusterCmd) error {
+			return changeNodes(c, c.args[0], func(name string) (*v1.Node, error) {
+				return v1.NewNodeServiceClient(c).Resume(c.Context(), &v1.ResumeNodeRequest{Name: name})
 			})
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func newNodeLabelCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "label NODES KEY=VALUE… KEY-…", Short: "Set or remove node labels", Args: cobra.MinimumNArgs(2),
 		Example: "  runink node label n2 zone=east gpu-",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			req := &v1.LabelNodeRequest{Set: map[string]string{}}
-			for _, a := range args[1:] {
+			for _, a := range c.args[1:] {
 				k, v, set := strings.Cut(a, "=")
 				switch {
 				case set && k != "":
@@ -223,13 +213,11 @@ func newNodeLabelCmd() *cobra.Command {
 					return errs.E(errs.Invalid, "node label", "expected KEY=VALUE or KEY-, got %q", a).WithHint("runink node label n2 zone=east gpu-")
 				}
 			}
-			return changeNodes(c, api, args[0], func(name string) (*v1.Node, error) {
-				return v1.NewNodeServiceClient(api).Label(c.Context(), &v1.LabelNodeRequest{Name: name, Set: req.Set, Remove: req.Remove})
+			return changeNodes(c, c.args[0], func(name string) (*v1.Node, error) {
+				return v1.NewNodeServiceClient(c).Label(c.Context(), &v1.LabelNodeRequest{Name: name, Set: req.Set, Remove: req.Remove})
 			})
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func newNodeRemoveCmd() *cobra.Command {
@@ -241,20 +229,20 @@ first, because its slices are rescheduled only after they are known to have stop
 A control node's disk holds the CA that signs node certificates. After you remove a control node, run
 "runink cluster rotate authority" to invalidate that CA.`,
 		Example: "  runink node remove n4",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			nodes, err := nodelist.Lookup(c.Context(), api, args[0])
+		RunE: withAPI(func(c *clusterCmd) error {
+			nodes, err := nodelist.Lookup(c.Context(), c.Client, c.args[0])
 			if err != nil {
 				return err
 			}
 			for _, n := range nodes { // One at a time, because each control node changes the quorum.
-				if _, err := v1.NewNodeServiceClient(api).Remove(c.Context(), &v1.RemoveNodeRequest{Name: n.Name}); err != nil {
+				if err := invoke(c, v1.NewNodeServiceClient(c).Remove, &v1.RemoveNodeRequest{Name: n.Name}); err != nil {
 					return err
 				}
-				if nodelist.IsList(args[0]) {
-					fmt.Fprintln(c.OutOrStdout(), "removed", n.Name)
+				if nodelist.IsList(c.args[0]) {
+					printLine(c, "removed", n.Name)
 				}
 				if nodecfg.Role(n.GetRole()).Control() {
-					fmt.Fprintf(c.ErrOrStderr(), "The disk of %s still holds the CA that signs node certificates and the key that encrypts secrets.\n"+
+					eprintf(c, "The disk of %s still holds the CA that signs node certificates and the key that encrypts secrets.\n"+
 						"To replace them:  runink cluster rotate authority; runink cluster rotate secrets\n", n.Name)
 				}
 			}

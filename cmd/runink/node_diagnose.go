@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/nodelist"
@@ -31,24 +30,22 @@ func newNodeReportCmds() []*cobra.Command {
 func newNodeReportCmd[R proto.Message](name, short string,
 	get func(v1.DiagnosisServiceClient, context.Context, *v1.DiagnoseRequest, ...grpc.CallOption) (R, error), table func(io.Writer, R),
 ) *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: name + " NAME", Short: short, Args: exactArgs(1, "NAME"), Example: "  runink node " + name + " n2",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			ask := func(node string) (R, error) {
-				return get(v1.NewDiagnosisServiceClient(api), c.Context(), &v1.DiagnoseRequest{Node: node})
+				return get(v1.NewDiagnosisServiceClient(c), c.Context(), &v1.DiagnoseRequest{Node: node})
 			}
-			return askNodes(c, api, args[0], ask, func(node string, r R) error {
+			return askNodes(c, c.args[0], ask, func(node string, r R) error {
 				return emit(c, r, func(w io.Writer) {
-					if nodelist.IsList(args[0]) {
+					if nodelist.IsList(c.args[0]) {
 						fmt.Fprintf(w, "==> %s <==\n", node)
 					}
 					table(w, r)
 				})
 			})
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func printNodeLines(w io.Writer, lines ...string) {
@@ -71,8 +68,8 @@ func printNodeProblems(w io.Writer, nodes []*v1.Node) {
 
 // printMachineProblems prints the reasons why admitted machines have not joined as nodes. Only operators may list
 // machines, so it prints nothing for other users.
-func printMachineProblems(c *cobra.Command, api *apiclient.Client) {
-	all, err := v1.NewMachineServiceClient(api).List(c.Context(), &v1.ListMachinesRequest{})
+func printMachineProblems(c *clusterCmd) {
+	all, err := v1.NewMachineServiceClient(c).List(c.Context(), &v1.ListMachinesRequest{})
 	if err != nil && errs.KindOf(err) != errs.Denied {
 		row(c.ErrOrStderr(), "cannot list machine problems: "+err.Error())
 	}
@@ -91,8 +88,7 @@ func printHardware(w io.Writer, h *v1.Hardware) {
 	row(w, "processors", fmt.Sprint(h.Processors, " x ", h.Processor))
 	row(w, "microcode", h.Microcode)
 	row(w, "memory", units.Size(h.Memory))
-	fmt.Fprintln(w)
-	row(w, "KIND", "NAME", "DRIVER", "FACTS")
+	nextTable(w, "KIND", "NAME", "DRIVER", "FACTS")
 	for _, d := range h.Devices {
 		row(w, d.Kind, d.Name, cmp.Or(d.Driver, "-"), formatLabels(d.Facts))
 	}
@@ -113,31 +109,30 @@ func newNodeSupportCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "support NAME", Short: "Save a support archive with a node's logs and settings, excluding secrets", Args: exactArgs(1, "NAME"),
 		Example: "  runink node support n2",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			if outputFile != "" && nodelist.IsList(args[0]) {
+		RunE: withAPI(func(c *clusterCmd) error {
+			if outputFile != "" && nodelist.IsList(c.args[0]) {
 				return badUsage(c, "--to needs a single node, because each node has its own archive")
 			}
 			save := func(node string) (string, error) {
 				file := cmp.Or(outputFile, node+"-support.tar.gz")
-				return file, saveSupportArchive(c, api, node, file)
+				return file, saveSupportArchive(c, node, file)
 			}
-			return askNodes(c, api, args[0], save, func(_, file string) error {
+			return askNodes(c, c.args[0], save, func(_, file string) error {
 				return emitJSON(c, map[string]string{"file": file}, func(w io.Writer) { fmt.Fprintln(w, "wrote", file) })
 			})
 		}),
 	}
 	c.Flags().StringVar(&outputFile, "to", "", "output `FILE` (default: NAME-support.tar.gz)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
-func saveSupportArchive(c *cobra.Command, api *apiclient.Client, node, file string) error {
-	a, err := v1.NewDiagnosisServiceClient(api).GetSupport(c.Context(), &v1.DiagnoseRequest{Node: node})
+func saveSupportArchive(c *clusterCmd, node, file string) error {
+	a, err := v1.NewDiagnosisServiceClient(c).GetSupport(c.Context(), &v1.DiagnoseRequest{Node: node})
 	if err != nil {
 		return err
 	}
 	if err := fsx.WriteFileAtomic(file, a.Data, 0o600); err != nil {
-		return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithHint("specify a different file with --to")
+		return badInput(c, "%w", err).WithHint("specify a different file with --to")
 	}
 	return nil
 }

@@ -11,21 +11,16 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
 
 func newNodeFirmwareCmd() *cobra.Command {
-	get := &cobra.Command{
+	get := withOutputFlag(&cobra.Command{
 		Use: "get NAME", Short: "Show a machine's boot order and Secure Boot state", Args: exactArgs(1, "one node NAME"),
 		Example: "  runink node firmware get n7",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			f, err := v1.NewPowerServiceClient(api).GetFirmware(c.Context(), &v1.GetFirmwareRequest{Node: args[0]})
-			if err != nil {
-				return err
-			}
-			return emit(c, f, func(w io.Writer) {
+		RunE: withAPI(func(c *clusterCmd) error {
+			return emitReply(c, v1.NewPowerServiceClient(c).GetFirmware, &v1.GetFirmwareRequest{Node: c.args[0]}, func(w io.Writer, f *v1.Firmware) {
 				row(w, "Secure Boot: "+f.SecureBoot)
 				row(w, "BOOT OPTION", "KIND", "NAME")
 				for _, o := range f.BootOrder {
@@ -33,8 +28,7 @@ func newNodeFirmwareCmd() *cobra.Command {
 				}
 			})
 		}),
-	}
-	addOutputFlag(get)
+	})
 	c := &cobra.Command{Use: "firmware", Short: "Manage the boot order and Secure Boot through Redfish", Example: get.Example}
 	c.AddCommand(get, newSetFirmwareCmd())
 	return c
@@ -46,7 +40,7 @@ func newSetFirmwareCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "set NODES", Short: "Change the boot order or Secure Boot settings of machines", Args: exactArgs(1, "NODES"),
 		Example: "  runink node firmware set n7 --boot-order disk,network --keys site-keys --secure-boot on",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if c.Flags().Changed("keys") {
 				var dbErr, kekErr error
 				req.Db, dbErr = readPublicCertificate(filepath.Join(keys, "db.cer"))
@@ -55,10 +49,10 @@ func newSetFirmwareCmd() *cobra.Command {
 					return err
 				}
 			}
-			changed, err := eachBMC(c, api, args[0], func(node string) (string, error) {
+			changed, err := eachBMC(c, c.args[0], func(node string) (string, error) {
 				req := proto.CloneOf(req)
 				req.Node = node
-				_, err := v1.NewPowerServiceClient(api).SetFirmware(c.Context(), req)
+				_, err := v1.NewPowerServiceClient(c).SetFirmware(c.Context(), req)
 				return node, err
 			})
 			if len(changed) == 0 {
@@ -74,8 +68,7 @@ func newSetFirmwareCmd() *cobra.Command {
 	f.StringVar(&keys, "keys", "", "`DIR` whose db.cer and KEK.cer are added to the firmware's keys")
 	f.StringVar(&req.SecureBoot, "secure-boot", "", "`STATE`: on, off, or setup to delete the platform key")
 	f.BoolVar(&req.Force, "force", false, "change Secure Boot even if the node has joined, which may lock its state disk")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // readPublicCertificate parses the file, so that neither an empty file nor a private key is sent.

@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"io"
 
-	"github.com/spf13/cobra"
-
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/nodelist"
 )
 
 // changeNodes calls change for each node of a host list, and prints the results. It changes nothing if a node is unknown.
-func changeNodes(c *cobra.Command, api *apiclient.Client, list string, change func(name string) (*v1.Node, error)) error {
-	nodes, err := nodelist.Lookup(c.Context(), api, list)
+func changeNodes(c *clusterCmd, list string, change func(name string) (*v1.Node, error)) error {
+	nodes, err := nodelist.Lookup(c.Context(), c.Client, list)
 	if err != nil {
 		return err
 	}
@@ -26,11 +23,11 @@ func changeNodes(c *cobra.Command, api *apiclient.Client, list string, change fu
 
 // askNodes calls ask for a single node, or for each node of a host list if all of them are known. It then passes the
 // answers to show, in the order of the nodes.
-func askNodes[R any](c *cobra.Command, api *apiclient.Client, list string, ask func(node string) (R, error), show func(node string, answer R) error) error {
+func askNodes[R any](c *clusterCmd, list string, ask func(node string) (R, error), show func(node string, answer R) error) error {
 	nodes := []*v1.Node{{Name: list}}
 	if nodelist.IsList(list) {
 		var err error
-		if nodes, err = nodelist.Lookup(c.Context(), api, list); err != nil {
+		if nodes, err = nodelist.Lookup(c.Context(), c.Client, list); err != nil {
 			return err
 		}
 	}
@@ -51,7 +48,7 @@ func askNodes[R any](c *cobra.Command, api *apiclient.Client, list string, ask f
 }
 
 // emitNodes prints the details of a node that was named alone, and a table for a host list.
-func emitNodes(c *cobra.Command, list string, nodes []*v1.Node) error {
+func emitNodes(c command, list string, nodes []*v1.Node) error {
 	if !nodelist.IsList(list) {
 		return emitNode(c, nodes[0])
 	}
@@ -59,13 +56,13 @@ func emitNodes(c *cobra.Command, list string, nodes []*v1.Node) error {
 }
 
 // eachBMC calls fn for each node of a host list. It calls nothing if a node has no BMC. The nodes need not have joined.
-func eachBMC[R any](c *cobra.Command, api *apiclient.Client, list string, fn func(node string) (R, error)) ([]R, error) {
+func eachBMC[R any](c *clusterCmd, list string, fn func(node string) (R, error)) ([]R, error) {
 	names, err := nodelist.Expand(list)
 	if err != nil {
 		return nil, err
 	}
 	if len(names) > 1 {
-		if _, err := powerOf(c, api, names); err != nil {
+		if _, err := powerOf(c, names); err != nil {
 			return nil, err
 		}
 	}
@@ -73,9 +70,9 @@ func eachBMC[R any](c *cobra.Command, api *apiclient.Client, list string, fn fun
 }
 
 // powerOf asks the BMCs of nodes for their state.
-func powerOf(c *cobra.Command, api *apiclient.Client, names []string) ([]*v1.Power, error) {
+func powerOf(c *clusterCmd, names []string) ([]*v1.Power, error) {
 	return nodelist.Each(names, sameName, func(name string) (*v1.Power, error) {
-		resp, err := v1.NewPowerServiceClient(api).List(c.Context(), &v1.ListPowerRequest{Node: name})
+		resp, err := v1.NewPowerServiceClient(c).List(c.Context(), &v1.ListPowerRequest{Node: name})
 		if err != nil {
 			return nil, err
 		}

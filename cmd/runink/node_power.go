@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodelist"
 	"github.com/runink/runink/internal/retry"
@@ -21,28 +20,28 @@ import (
 
 func newNodeBMCCmd() *cobra.Command {
 	req := &v1.PutBMCRequest{}
-	put := &cobra.Command{
+	put := withOutputFlag(&cobra.Command{
 		Use: "put NAME URL", Short: "Register a node's BMC", Args: exactArgs(2, "NAME URL"),
 		Long:    "The URL is redfish://USER@HOST or ipmi://USER@HOST. The password is read from standard input.",
 		Example: "  runink node bmc put n7 ipmi://runink@n7-bmc.example.com < password.txt",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
-			req.Node, req.Url = args[0], args[1]
+		RunE: withAPI(func(c *clusterCmd) (err error) {
+			req.Node, req.Url = c.args[0], c.args[1]
 			if req.Password, err = readPassword(c); err != nil {
 				return err
 			}
-			p, err := v1.NewPowerServiceClient(api).PutBMC(c.Context(), req)
+			p, err := v1.NewPowerServiceClient(c).PutBMC(c.Context(), req)
 			if err != nil {
 				return err
 			}
 			return printPower(c, p)
 		}),
-	}
+	})
 	put.Flags().StringVar(&req.Fingerprint, "fingerprint", "", "fingerprint of the Redfish server's certificate (sha256:HEX); if omitted, the error message shows it")
-	remove := &cobra.Command{
+	remove := withOutputFlag(&cobra.Command{
 		Use: "delete NODES", Short: "Unregister the BMCs of nodes", Args: exactArgs(1, "NODES"), Example: "  runink node bmc delete n7",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			deleted, err := eachBMC(c, api, args[0], func(node string) (string, error) {
-				_, err := v1.NewPowerServiceClient(api).DeleteBMC(c.Context(), &v1.DeleteBMCRequest{Node: node})
+		RunE: withAPI(func(c *clusterCmd) error {
+			deleted, err := eachBMC(c, c.args[0], func(node string) (string, error) {
+				_, err := v1.NewPowerServiceClient(c).DeleteBMC(c.Context(), &v1.DeleteBMCRequest{Node: node})
 				return node, err
 			})
 			if len(deleted) == 0 {
@@ -54,54 +53,51 @@ func newNodeBMCCmd() *cobra.Command {
 				}
 			}), err)
 		}),
-	}
-	addOutputFlag(put)
-	addOutputFlag(remove)
+	})
 	c := &cobra.Command{Use: "bmc", Short: "Manage the baseboard management controllers (BMCs) of nodes", Example: put.Example}
 	c.AddCommand(put, remove)
 	return c
 }
 
 func newNodePowerCmd() *cobra.Command {
-	status := &cobra.Command{
+	status := withOutputFlag(&cobra.Command{
 		Use: "status [NODES]", Short: "Show the power state of machines", Args: cobra.MaximumNArgs(1), Example: "  runink node power status",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			all, err := readPower(c, api, args)
+		RunE: withAPI(func(c *clusterCmd) error {
+			all, err := readPower(c, c.args)
 			if err != nil {
 				return err
 			}
 			return printPower(c, all...)
 		}),
-	}
-	addOutputFlag(status)
+	})
 	c := &cobra.Command{Use: "power", Short: "Control machine power through BMCs", Example: status.Example}
 	c.AddCommand(status, newSwitchCmd("on", "Power on machines"), newSwitchCmd("off", "Power off machines immediately"), newSwitchCmd("cycle", "Power-cycle machines"))
 	return c
 }
 
 // readPower returns the state of the nodes in host lists, or of all nodes if there are no lists.
-func readPower(c *cobra.Command, api *apiclient.Client, lists []string) ([]*v1.Power, error) {
+func readPower(c *clusterCmd, lists []string) ([]*v1.Power, error) {
 	if len(lists) == 0 {
-		resp, err := v1.NewPowerServiceClient(api).List(c.Context(), &v1.ListPowerRequest{})
+		resp, err := v1.NewPowerServiceClient(c).List(c.Context(), &v1.ListPowerRequest{})
 		return resp.GetNodes(), err
 	}
 	names, err := nodelist.Expand(lists...)
 	if err != nil {
 		return nil, err
 	}
-	return powerOf(c, api, names)
+	return powerOf(c, names)
 }
 
 func newSwitchCmd(action, short string) *cobra.Command {
 	req := &v1.SwitchPowerRequest{Action: action}
 	c := &cobra.Command{
 		Use: action + " NODES", Short: short, Args: exactArgs(1, "NODES"), Example: "  runink node power " + action + " n7",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			power := v1.NewPowerServiceClient(api)
+		RunE: withAPI(func(c *clusterCmd) error {
+			power := v1.NewPowerServiceClient(c)
 			announceWait := sync.OnceFunc(func() {
-				fmt.Fprintf(c.ErrOrStderr(), "the BMC accepted the request; waiting up to %s for the result\n", powerTimeout)
+				eprintf(c, "the BMC accepted the request; waiting up to %s for the result\n", powerTimeout)
 			})
-			all, err := eachBMC(c, api, args[0], func(node string) (*v1.Power, error) {
+			all, err := eachBMC(c, c.args[0], func(node string) (*v1.Power, error) {
 				req := proto.CloneOf(req)
 				req.Node = node
 				p, err := power.Switch(c.Context(), req)
@@ -123,8 +119,7 @@ func newSwitchCmd(action, short string) *cobra.Command {
 	if action != "on" {
 		c.Flags().BoolVar(&req.Force, "force", false, "proceed even if the node is up")
 	}
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 const powerTimeout = 2 * time.Minute
@@ -159,7 +154,7 @@ func awaitPower(ctx context.Context, power v1.PowerServiceClient, req *v1.Switch
 }
 
 // printPower prints the power states and returns any BMC problems as an error.
-func printPower(c *cobra.Command, all ...*v1.Power) error {
+func printPower(c command, all ...*v1.Power) error {
 	err := emit(c, &v1.ListPowerResponse{Nodes: all}, func(w io.Writer) {
 		row(w, "NAME", "POWER", "BMC")
 		for _, p := range all {

@@ -6,7 +6,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/upgrade"
 	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/internal/apiclient"
 )
 
 func newNodeRebootCmd() *cobra.Command {
@@ -20,15 +19,15 @@ an operator has drained stays drained.
 
 The cluster runs the reboots as a rollout, which continues if this command ends; see "runink rollout".`,
 		Example: "  runink node reboot n4\n  runink node reboot n2 --reason microcode --detach",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			group, pace, err := flags.parse(c, args)
+		RunE: withAPI(func(c *clusterCmd) error {
+			group, pace, err := flags.parse(c)
 			if err != nil {
 				return err
 			}
 			if len(group.Names) == 0 && group.Label == "" {
 				return badUsage(c, "name the nodes, or select them with --nodes-with")
 			}
-			list, err := v1.NewNodeServiceClient(api).List(c.Context(), &v1.ListNodesRequest{})
+			list, err := v1.NewNodeServiceClient(c).List(c.Context(), &v1.ListNodesRequest{})
 			if err != nil {
 				return err
 			}
@@ -41,19 +40,18 @@ The cluster runs the reboots as a rollout, which continues if this command ends;
 					return badUsage(c, "%s is a submit host, so its reboot ends the jobs of salloc and srun there; leave it out, or add --submit-hosts", n.Name)
 				}
 			}
-			r, err := v1.NewRolloutServiceClient(api).Start(c.Context(), &v1.StartRolloutRequest{Nodes: upgrade.Names(nodes), Limits: pace.Limits(len(nodes)), Reason: reason})
+			r, err := v1.NewRolloutServiceClient(c).Start(c.Context(), &v1.StartRolloutRequest{Nodes: upgrade.Names(nodes), Limits: pace.Limits(len(nodes)), Reason: reason})
 			if err != nil {
 				return err
 			}
 			if flags.detach {
 				return emitRollout(c, r)
 			}
-			return followRollout(c, api, r)
+			return followRollout(c, r)
 		}),
 	}
 	c.Flags().StringVar(&reason, "reason", "", "reason that users see while a node drains")
 	c.Flags().BoolVar(&submitHosts, "submit-hosts", false, "allow submit hosts among several nodes; they reboot without waiting for their users")
 	flags.add(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

@@ -29,7 +29,7 @@ machine with that fingerprint.`,
 		Example: "  runink node unlock n1 --address 10.0.0.11 --fingerprint sha256:…",
 		RunE: func(c *cobra.Command, args []string) error {
 			if !nodecfg.IsPin(fingerprint) {
-				return errs.E(errs.Invalid, op, "%q is not \"sha256:\" followed by 64 hexadecimal digits", fingerprint).WithField("--fingerprint").WithHint(hint)
+				return badFingerprint(op, "--fingerprint", fingerprint).WithHint(hint)
 			}
 			addresses, err := addressesOf(c, &clientconfig.Context{})
 			if err != nil {
@@ -49,18 +49,17 @@ machine with that fingerprint.`,
 		},
 	}
 	c.Flags().StringVar(&fingerprint, "fingerprint", "", "fingerprint shown on the node's console")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // rootKeys returns the private keys of the context's root CAs. There is more than one during a root CA rotation.
 func rootKeys(c *cobra.Command) (keys []*ecdsa.PrivateKey, err error) {
-	cfg, name, _, err := loadContext(c)
+	cc, err := loadContext(c)
 	if err != nil {
 		return nil, err
 	}
 	for _, file := range []string{clientconfig.RootCurrent, clientconfig.RootNext, clientconfig.RootFormer} {
-		if key, err := pki.LoadKey(cfg.File(name, file+".key")); err == nil {
+		if key, err := pki.LoadKey(cc.file(file + ".key")); err == nil {
 			keys = append(keys, key)
 		} else if !errors.Is(err, errs.NotFound) {
 			return nil, err

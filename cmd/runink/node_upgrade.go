@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/cmd/runink/admin/upgrade"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/node/release"
 )
 
@@ -29,8 +28,8 @@ The cluster runs the upgrade as a rollout, which continues if this command ends;
 Nodes that are off are upgraded when they return. If a node does not become ready, it rolls back
 automatically, and the rollout stops. Run the command again to continue.`,
 		Example: "  runink node upgrade\n  runink node upgrade n4 n5 --binary ./runink\n  runink node upgrade --image build/metal",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			group, pace, err := flags.parse(c, args)
+		RunE: withAPI(func(c *clusterCmd) error {
+			group, pace, err := flags.parse(c)
 			if err != nil {
 				return err
 			}
@@ -47,10 +46,10 @@ automatically, and the rollout stops. Run the command again to continue.`,
 				return err
 			}
 			target.Netboot = netboot
-			out, err := upgrade.Run(c.Context(), api, target, upgrade.Options{
+			out, err := upgrade.Run(c.Context(), c.Client, target, upgrade.Options{
 				Group: group, Pace: pace, Detach: flags.detach, Progress: c.ErrOrStderr(),
 				Upload: func(ctx context.Context, path string) (string, error) {
-					digest, _, err := newUploader(api, release.Owner, c.ErrOrStderr()).file(ctx, "release", path)
+					digest, _, err := newUploader(c.Client, release.Owner, c.ErrOrStderr()).file(ctx, "release", path)
 					return digest, err
 				},
 			})
@@ -65,8 +64,7 @@ automatically, and the rollout stops. Run the command again to continue.`,
 	c.MarkFlagsMutuallyExclusive("binary", "image")
 	c.Flags().BoolVar(&netboot, "netboot", false, "also reboot the nodes that boot from the network or a medium, which must already have the image")
 	flags.add(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func printUpgrade(w io.Writer, u *upgrade.Result) {

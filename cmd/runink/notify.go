@@ -13,20 +13,16 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
 
 func newNotifyCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "notify", Short: "Manage webhook and email notifications for a herd's runs",
 		Long: `The cluster posts a notification to your webhook when an event occurs in one of a herd's runs. It retries
 for up to a day, until the receiver responds with a 2xx status. The herd's admins choose the events.`,
 		Example: "  runink notify list",
-	}
-	addClientFlags(c)
-	c.AddCommand(newNotifySetCmd(), newNotifyListCmd(), newNotifyTestCmd(), newNotifyRemoveCmd(), newNotifyMailServerCmd())
-	return c
+	}, newNotifySetCmd(), newNotifyListCmd(), newNotifyTestCmd(), newNotifyRemoveCmd(), newNotifyMailServerCmd())
 }
 
 func newNotifySetCmd() *cobra.Command {
@@ -40,13 +36,13 @@ func newNotifySetCmd() *cobra.Command {
 With --secret, each notification has a Runink-Signature header that contains the HMAC-SHA256 of the body,
 keyed with that herd secret.`,
 		Example: "  runink herd egress allow analytics hooks.example.com:443\n  runink notify set analytics --on failed,late=2h,quota --webhook https://hooks.example.com/runink",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Herd = args[0]
+		RunE: withAPI(func(c *clusterCmd) error {
+			req.Herd = c.args[0]
 			for _, kind := range events {
 				if after, ok := strings.CutPrefix(kind, "late="); ok {
 					d, err := time.ParseDuration(after)
 					if err != nil {
-						return errs.E(errs.Invalid, c.CommandPath(), "invalid duration %q", after).WithField("--on").WithHint("use a value such as --on late=2h")
+						return badInput(c, "invalid duration %q", after).WithField("--on").WithHint("use a value such as --on late=2h")
 					}
 					kind, req.Late = "late", durationpb.New(d)
 				}
@@ -56,11 +52,7 @@ keyed with that herd secret.`,
 			if req.Ca, err = readCAFile(c, ca); err != nil {
 				return err
 			}
-			n, err := v1.NewNoticeServiceClient(api).Put(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, n, func(w io.Writer) {
+			return emitReply(c, v1.NewNoticeServiceClient(c).Put, req, func(w io.Writer, n *v1.Notices) {
 				fmt.Fprintf(w, "notifications for herd %s (%s) are sent to %s\nto test delivery: runink notify test %s\n", n.Herd, eventsOf(n), receiverOf(n), n.Herd)
 			})
 		}),
@@ -72,8 +64,7 @@ keyed with that herd secret.`,
 	f.StringSliceVar(&req.Mail, "mail", nil, "email addresses to notify instead of a webhook (requires a mail server set by an operator)")
 	f.StringVar(&req.Secret, "secret", "", "path of the herd secret that signs notifications")
 	f.StringVar(&ca, "ca", "", "PEM file with the CAs for the receiver's certificate (default: public root CAs)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // eventsOf formats the events that trigger notifications, in the syntax of --on.
@@ -92,30 +83,24 @@ func newNotifyListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List notification settings and undelivered notifications", Args: cobra.NoArgs,
 		Example: "  runink notify list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewNoticeServiceClient(api).List(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewNoticeServiceClient, v1.NoticeServiceClient.List, req,
+			func(w io.Writer, resp *v1.ListNoticesResponse) {
 				row(w, "HERD", "ON", "RECEIVER", "WAITING", "LOST", "PROBLEM")
 				for _, n := range resp.Notices {
 					row(w, n.Herd, eventsOf(n), receiverOf(n), n.Waiting, n.Lost, cmp.Or(n.Problem, n.LostReason))
 				}
-			})
-		}),
+			}),
 	}
-	c.Flags().StringVar(&req.Herd, "herd", "", "filter by herd")
-	addOutputFlag(c)
-	return c
+	addHerdFilter(c, &req.Herd)
+	return withOutputFlag(c)
 }
 
 func newNotifyTestCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "test HERD", Short: "Send a test notification and show the response", Args: exactArgs(1, "one HERD"),
 		Example: "  runink notify test analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			resp, err := v1.NewNoticeServiceClient(api).Test(c.Context(), &v1.TestNoticesRequest{Herd: args[0]})
+		RunE: withAPI(func(c *clusterCmd) error {
+			resp, err := v1.NewNoticeServiceClient(c).Test(c.Context(), &v1.TestNoticesRequest{Herd: c.args[0]})
 			if err != nil {
 				return err
 			}
@@ -128,9 +113,7 @@ func newNotifyTestCmd() *cobra.Command {
 			return errs.E(errs.Conflict, c.CommandPath(), "the receiver did not accept the notification").
 				WithHint("make the receiver respond with a 2xx status; any other status causes a retry")
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func newNotifyRemoveCmd() *cobra.Command {
@@ -138,9 +121,8 @@ func newNotifyRemoveCmd() *cobra.Command {
 		Use: "remove HERD", Short: "Turn off a herd's notifications", Args: exactArgs(1, "one HERD"),
 		Long:    "Turn off a herd's notifications. Undelivered notifications are dropped.",
 		Example: "  runink notify remove analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewNoticeServiceClient(api).Delete(c.Context(), &v1.DeleteNoticesRequest{Herd: args[0]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewNoticeServiceClient(c).Delete, &v1.DeleteNoticesRequest{Herd: c.args[0]})
 		}),
 	}
 }
@@ -154,17 +136,17 @@ func newNotifyMailServerCmd() *cobra.Command {
 --mail". Port 465 uses implicit TLS, and other ports use STARTTLS. The password is stored as a secret in
 any herd.`,
 		Example: "  runink notify mail-server smtp.example.com:587 --from runink@example.com\n  runink notify mail-server",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			cl := v1.NewNoticeServiceClient(api)
+		RunE: withAPI(func(c *clusterCmd) error {
+			cl := v1.NewNoticeServiceClient(c)
 			var out *v1.MailServer
 			var err error
-			if len(args) == 0 {
+			if len(c.args) == 0 {
 				out, err = cl.GetMail(c.Context(), &v1.GetMailServerRequest{})
 			} else {
-				s.Address = args[0]
+				s.Address = c.args[0]
 				var hasHerd bool
 				if s.Herd, s.Secret, hasHerd = strings.Cut(password, "/"); password != "" && !hasHerd {
-					return errs.E(errs.Invalid, c.CommandPath(), "%q is not HERD/PATH", password).WithField("--password").
+					return badInput(c, "%q is not HERD/PATH", password).WithField("--password").
 						WithHint("specify the herd and path of the secret that contains the password")
 				}
 				if s.Ca, err = readCAFile(c, ca); err != nil {
@@ -187,18 +169,17 @@ any herd.`,
 	f.StringVar(&s.User, "user", "", "SMTP user name")
 	f.StringVar(&password, "password", "", "secret that contains the SMTP password (HERD/PATH)")
 	f.StringVar(&ca, "ca", "", "PEM file with the CAs for the server certificate (default: public root CAs)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // readCAFile reads the file given with --ca. It returns "" if no file was given.
-func readCAFile(c *cobra.Command, file string) (string, error) {
+func readCAFile(c command, file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return "", errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("--ca")
+		return "", badInput(c, "%w", err).WithField("--ca")
 	}
 	return string(text), nil
 }

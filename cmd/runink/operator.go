@@ -14,7 +14,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/trust/pki"
@@ -24,15 +23,12 @@ import (
 const expiryWarningPeriod = 60 * 24 * time.Hour
 
 func newOperatorCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "operator", Short: "Add, renew and revoke operators (cluster administrators)",
 		Long: `Operators have full access to a cluster. The root CA signs their certificates, so you must add and renew
 operators on the machine where the cluster was created.`,
 		Example: "  runink operator add bob --out bob.operator",
-	}
-	addClientFlags(c)
-	c.AddCommand(newOperatorAddCmd(), newOperatorAcceptCmd(), newOperatorListCmd(), newOperatorRenewCmd(), newOperatorRevokeCmd())
-	return c
+	}, newOperatorAddCmd(), newOperatorAcceptCmd(), newOperatorListCmd(), newOperatorRenewCmd(), newOperatorRevokeCmd())
 }
 
 // operatorFile is the credentials file for a new operator: a context and its key.
@@ -50,23 +46,23 @@ func newOperatorAddCmd() *cobra.Command {
 		Long: `Add an operator. The output file contains the operator's private key, so transfer it over a secure channel.
 The new operator runs "runink operator accept FILE" and then deletes the file.`,
 		Example: "  runink operator add bob --out bob.operator",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			const op = "operator add"
-			if err := checkOperator(op, args[0], "NAME"); err != nil {
+			if err := checkDNSLabel(op, c.args[0], "NAME"); err != nil {
 				return err
 			}
 			if out == "" {
-				return errs.E(errs.Invalid, op, "a value is required").WithField("--out").WithHint("specify the credentials file to write for the new operator")
+				return missingFlag(op, "--out").WithHint("specify the credentials file to write for the new operator")
 			}
-			cfg, name, cc, err := loadContext(c)
+			cc, err := loadContext(c)
 			if err != nil {
 				return err
 			}
-			root, err := cfg.Root(name)
+			root, err := cc.cfg.Root(cc.name)
 			if err != nil {
 				return err
 			}
-			nextRoot, err := cfg.LoadRoot(name, clientconfig.RootNext)
+			nextRoot, err := cc.cfg.LoadRoot(cc.name, clientconfig.RootNext)
 			if err != nil {
 				return err
 			}
@@ -77,15 +73,15 @@ The new operator runs "runink operator accept FILE" and then deletes the file.`,
 			if err != nil {
 				return err
 			}
-			cert, err := root.IssueOperator(args[0], key.Public(), time.Now())
+			cert, err := root.IssueOperator(c.args[0], key.Public(), time.Now())
 			if err != nil {
 				return err
 			}
-			addresses, err := withLearned(controlNodeStore(c, cfg, name, cc), cc.Addresses)
+			addresses, err := withLearned(cc.controlNodeStore(), cc.Addresses)
 			if err != nil {
 				return err
 			}
-			f := operatorFile{Name: args[0], Context: &clientconfig.Context{
+			f := operatorFile{Name: c.args[0], Context: &clientconfig.Context{
 				Cluster: cc.Cluster, Addresses: addresses, Nodes: cc.Nodes, CA: cc.CA, Operator: pki.CertFingerprint(cert), TimeScale: cc.TimeScale,
 			}, Chain: [][]byte{cert.Raw, root.Cert().Raw}}
 			if f.Key, err = pki.EncodeKey(key); err != nil {
@@ -105,16 +101,14 @@ The new operator runs "runink operator accept FILE" and then deletes the file.`,
 			if err = errors.Join(err, w.Close()); err != nil {
 				return errors.Join(errs.E(errs.Exhausted, op, "%w", err), os.Remove(out))
 			}
-			o, err := v1.NewIdentityServiceClient(api).PutOperator(c.Context(), &v1.PutOperatorRequest{
-				Name: args[0], Key: f.Context.Operator, Expires: timestamppb.New(cert.NotAfter),
+			o, err := v1.NewIdentityServiceClient(c).PutOperator(c.Context(), &v1.PutOperatorRequest{
+				Name: c.args[0], Key: f.Context.Operator, Expires: timestamppb.New(cert.NotAfter),
 			})
 			if err != nil {
 				return errors.Join(err, os.Remove(out))
 			}
-			return emit(c, o, func(w io.Writer) {
-				fmt.Fprintf(w, "%s is an operator of %s until %s; the key is in %s.\nThe new operator must run: runink operator accept %s\n",
-					o.GetName(), cc.Cluster, formatTime(o.GetExpires()), out, out)
-			})
+			return emitf(c, o, "%s is an operator of %s until %s; the key is in %s.\nThe new operator must run: runink operator accept %s\n",
+				o.GetName(), cc.Cluster, formatTime(o.GetExpires()), out, out)
 		}),
 	}
 	addOutputFlag(c)
@@ -182,14 +176,10 @@ func newOperatorAcceptCmd() *cobra.Command {
 }
 
 func newOperatorListCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "list", Short: "List operators", Args: cobra.NoArgs, Example: "  runink operator list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewIdentityServiceClient(api).ListOperators(c.Context(), &v1.ListOperatorsRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewIdentityServiceClient, v1.IdentityServiceClient.ListOperators, &v1.ListOperatorsRequest{},
+			func(w io.Writer, resp *v1.ListOperatorsResponse) {
 				row(w, "NAME", "STATE", "UNTIL", "ADDED BY", "KEY")
 				for _, o := range resp.GetOperators() {
 					state := "valid"
@@ -198,34 +188,31 @@ func newOperatorListCmd() *cobra.Command {
 					}
 					row(w, o.GetName(), state, formatTime(o.GetExpires()), o.GetBy(), o.GetKey())
 				}
-			})
-		}),
-	}
-	addOutputFlag(c)
-	return c
+			}),
+	})
 }
 
 func newOperatorRenewCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "renew", Short: "Renew your operator certificate", Args: cobra.NoArgs,
 		Long: `Renew your own operator certificate, keeping the same key. Run this command on the machine where the
 cluster was created. To renew another operator's certificate, revoke that operator, and add them again
 on that machine. The command also works after the certificate has expired.`,
 		Example: "  runink operator renew",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, name, cc, err := loadContext(c)
+			cc, err := loadContext(c)
 			if err != nil {
 				return err
 			}
-			root, err := cfg.Root(name)
+			root, err := cc.cfg.Root(cc.name)
 			if err != nil {
 				return err
 			}
-			key, err := pki.LoadKey(cfg.File(name, "operator.key"))
+			key, err := pki.LoadKey(cc.file("operator.key"))
 			if err != nil {
 				return err
 			}
-			old, err := pki.LoadCerts(cfg.File(name, "operator.crt"))
+			old, err := pki.LoadCerts(cc.file("operator.crt"))
 			if err != nil {
 				return err
 			}
@@ -237,11 +224,11 @@ on that machine. The command also works after the certificate has expired.`,
 			if err != nil {
 				return err
 			}
-			if err := pki.SaveCerts(cfg.File(name, "operator.crt"), cert, root.Cert()); err != nil {
+			if err := pki.SaveCerts(cc.file("operator.crt"), cert, root.Cert()); err != nil {
 				return err
 			}
 			// The new certificate is valid immediately. The cluster's record of it is only informational.
-			api, err := dialContext(c, cfg, name, cc)
+			api, err := cc.dial()
 			if err != nil {
 				return err
 			}
@@ -252,45 +239,35 @@ on that machine. The command also works after the certificate has expired.`,
 			if err != nil {
 				return errs.E(errs.KindOf(err), "record the certificate", "%w", err).WithHint("the certificate was renewed and is valid; run the command again to record it")
 			}
-			return emit(c, o, func(w io.Writer) { fmt.Fprintf(w, "renewed until %s\n", formatTime(o.GetExpires())) })
+			return emitf(c, o, "renewed until %s\n", formatTime(o.GetExpires()))
 		},
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func newOperatorRevokeCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "revoke NAME", Short: "Revoke an operator permanently", Args: exactArgs(1, "NAME"),
 		Example: "  runink operator revoke bob",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			o, err := v1.NewIdentityServiceClient(api).RevokeOperator(c.Context(), &v1.RevokeOperatorRequest{Name: args[0]})
-			if err != nil {
-				return err
-			}
-			return emit(c, o, func(w io.Writer) { fmt.Fprintf(w, "operator %s is revoked\n", o.GetName()) })
+		RunE: withAPI(func(c *clusterCmd) error {
+			return emitReply(c, v1.NewIdentityServiceClient(c).RevokeOperator, &v1.RevokeOperatorRequest{Name: c.args[0]}, func(w io.Writer, o *v1.Operator) {
+				fmt.Fprintf(w, "operator %s is revoked\n", o.GetName())
+			})
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 // warnOfExpiry prints a warning if the caller's operator certificate expires soon.
-func warnOfExpiry(c *cobra.Command, now time.Time) error {
-	cfg, err := clientconfig.Load()
-	if err != nil {
-		return err
-	}
-	name, cc, err := selectContext(c, cfg)
+func warnOfExpiry(c command, now time.Time) error {
+	cc, err := loadContext(c)
 	if err != nil || cc.Operator == "" || cc.APIKey != "" || os.Getenv(clientconfig.EnvAPIKey) != "" { // the certificate is not used with an API key
 		return err
 	}
-	certs, err := pki.LoadCerts(cfg.File(name, "operator.crt"))
+	certs, err := pki.LoadCerts(cc.file("operator.crt"))
 	if err != nil {
 		return err
 	}
 	if remaining := certs[0].NotAfter.Sub(now); remaining < expiryWarningPeriod {
-		fmt.Fprintf(c.ErrOrStderr(), "Your operator certificate expires in %d days. Renew it with: runink operator renew\n", int(remaining.Hours()/24))
+		eprintf(c, "Your operator certificate expires in %d days. Renew it with: runink operator renew\n", int(remaining.Hours()/24))
 	}
 	return nil
 }

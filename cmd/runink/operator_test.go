@@ -38,8 +38,8 @@ func TestExpiryWarningSkippedWithAPIKey(t *testing.T) {
 // name.
 func TestOperatorWithABadName(t *testing.T) {
 	for name, valid := range map[string]bool{"bob": true, "eve/x": false, "Bob Smith": false, "": false} {
-		if err := checkOperator("operator add", name, "NAME"); (err == nil) != valid || !valid && !errors.Is(err, errs.Invalid) {
-			t.Errorf("checkOperator(%q) = %v, want valid = %t", name, err, valid)
+		if err := checkDNSLabel("operator add", name, "NAME"); (err == nil) != valid || !valid && !errors.Is(err, errs.Invalid) {
+			t.Errorf("checkDNSLabel(%q) = %v, want valid = %t", name, err, valid)
 		}
 	}
 }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -12,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -26,6 +27,15 @@ func addOutputFlag(c *cobra.Command, extraFormats ...string) {
 	n := len(form.allowed) - 1
 	c.Flags().VarP(form, "output", "o", strings.Join(form.allowed[:n], ", ")+" or "+form.allowed[n])
 }
+
+// withOutputFlag adds -o to c, and returns c.
+func withOutputFlag(c *cobra.Command) *cobra.Command {
+	addOutputFlag(c)
+	return c
+}
+
+// outputForm returns the format that -o selects. The command must have that flag.
+func outputForm(c command) string { return c.Flag("output").Value.String() }
 
 // outputFormat is the value of -o. It is validated during flag parsing, so that a command never makes a change and
 // then fails because it cannot print the result.
@@ -46,9 +56,9 @@ func (f *outputFormat) Set(s string) error {
 }
 
 // emit prints m in the format selected by -o. The table function renders the human-readable format.
-func emit(c *cobra.Command, m proto.Message, table func(w io.Writer)) error {
+func emit(c command, m proto.Message, table func(w io.Writer)) error {
 	return emitWith(c, table, func(form string) error {
-		data, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)
+		data, err := apiObject{m}.MarshalJSON()
 		if err != nil {
 			return errs.E(errs.Internal, c.CommandPath(), "%w", err)
 		}
@@ -56,13 +66,23 @@ func emit(c *cobra.Command, m proto.Message, table func(w io.Writer)) error {
 	})
 }
 
+// emitUsing is like emit for a table function that takes the message as an argument.
+func emitUsing[M proto.Message](c command, m M, table func(io.Writer, M)) error {
+	return emit(c, m, func(w io.Writer) { table(w, m) })
+}
+
+// emitf is like emit for a result whose human-readable format is one message.
+func emitf(c command, m proto.Message, format string, args ...any) error {
+	return emit(c, m, func(w io.Writer) { fmt.Fprintf(w, format, args...) })
+}
+
 // emitJSON is like emit for values that are not API messages.
-func emitJSON(c *cobra.Command, v any, table func(w io.Writer)) error {
+func emitJSON(c command, v any, table func(w io.Writer)) error {
 	return emitWith(c, table, func(form string) error { return writeJSON(c, form, v) })
 }
 
 // emitWith calls table or object, as -o selects.
-func emitWith(c *cobra.Command, table func(w io.Writer), object func(form string) error) error {
+func emitWith(c command, table func(w io.Writer), object func(form string) error) error {
 	form, err := c.Flags().GetString("output")
 	if err != nil {
 		return err
@@ -70,13 +90,13 @@ func emitWith(c *cobra.Command, table func(w io.Writer), object func(form string
 	if form != "table" {
 		return object(form)
 	}
-	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+	w := newTableWriter(c.OutOrStdout())
 	table(w)
 	return w.Flush()
 }
 
 // writeJSON writes any value as JSON or YAML. It does not escape < and >, which are common in pipeline conditions.
-func writeJSON(c *cobra.Command, form string, v any) error {
+func writeJSON(c command, form string, v any) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
@@ -87,7 +107,7 @@ func writeJSON(c *cobra.Command, form string, v any) error {
 }
 
 // writeObject writes encoded JSON in the given format, json or yaml.
-func writeObject(c *cobra.Command, form string, data []byte) error {
+func writeObject(c command, form string, data []byte) error {
 	if form == "yaml" {
 		var v any
 		// Use the JSON decoder: a YAML parser would reject control characters that JSON allows unescaped.
@@ -152,8 +172,37 @@ func compactLine(w io.Writer, data []byte) error {
 // printFacts prints a row for each pair of label and value whose value is not empty.
 func printFacts(w io.Writer, facts [][2]string) {
 	for _, fact := range facts {
-		if fact[1] != "" {
-			row(w, fact[0], fact[1])
-		}
+		optionalRow(w, fact[0], fact[1])
 	}
 }
+
+// nextTable prints an empty line, which ends the previous table, and then the header of another.
+func nextTable(w io.Writer, header ...any) {
+	fmt.Fprintln(w)
+	row(w, header...)
+}
+
+// optionalRow prints a label and its value, unless the value is empty.
+func optionalRow(w io.Writer, label, value string) {
+	if value != "" {
+		row(w, label, value)
+	}
+}
+
+// newTableWriter returns a writer that aligns the cells of rows when it is flushed.
+func newTableWriter(w io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(w, 0, 8, 2, ' ', 0) }
+
+// printf prints to the command's standard output.
+func printf(c command, format string, args ...any) { fmt.Fprintf(c.OutOrStdout(), format, args...) }
+
+// eprintf prints to the command's standard error.
+func eprintf(c command, format string, args ...any) { fmt.Fprintf(c.ErrOrStderr(), format, args...) }
+
+// printLine prints a line to the command's standard output.
+func printLine(c command, args ...any) { fmt.Fprintln(c.OutOrStdout(), args...) }
+
+// eprintLine prints a line to the command's standard error.
+func eprintLine(c command, args ...any) { fmt.Fprintln(c.ErrOrStderr(), args...) }
+
+// stderrLog returns a logger that writes to the command's standard error.
+func stderrLog(c command) *slog.Logger { return slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)) }

@@ -48,10 +48,7 @@ the target's herd, and the pipelines and columns downstream that a change breaks
 			if err := useTarget(c, args[0], anyTarget); err != nil {
 				return err
 			}
-			form, err := c.Flags().GetString("output")
-			if err != nil {
-				return err
-			}
+			form := outputForm(c)
 			r, err := plansOfNextRun(c, args[0])
 			if err != nil {
 				return err
@@ -316,12 +313,7 @@ func secretForm(x plan.Secret) string {
 	return "through its context"
 }
 
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func orDash(s string) string { return cmp.Or(s, "-") }
 
 func planCPU(r plan.Requires) string {
 	m := cmp.Or(r.MilliCPU, plan.DefaultMilliCPU)

@@ -81,7 +81,7 @@ func printChanges(c *cobra.Command, w io.Writer, p *plan.Plan) error {
 			return err
 		}
 	} else if last, err = compareInCluster(c, p, params); err != nil {
-		fmt.Fprintf(c.ErrOrStderr(), "note: cannot get the pipeline's checkpoint from the cluster (use --offline to skip this): %v\n", err)
+		eprintf(c, "note: cannot get the pipeline's checkpoint from the cluster (use --offline to skip this): %v\n", err)
 	}
 	if last.GetCheckpoint() == 0 {
 		return nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -47,12 +46,12 @@ func chooseTarget(c *cobra.Command, file *projectfile.File, use targetUse) (stri
 	if herd := c.Flag("herd"); herd != nil && herd.Changed {
 		candidates = slicesx.Without(candidates, func(t *projectfile.Target) bool { return t.Herd != "" && t.Herd != herd.Value.String() })
 		if len(candidates) == 0 {
-			return "", errs.E(errs.Invalid, c.CommandPath(), "no target of project %s runs in herd %s", file.Name, herd.Value).WithField("--herd").
+			return "", badInput(c, "no target of project %s runs in herd %s", file.Name, herd.Value).WithField("--herd").
 				WithHint("add one to %s, or use --target with one of: %s", projectroot.FileName, file.TargetNames())
 		}
 	}
 	if len(candidates) > 1 && use == statedTarget {
-		return "", errs.E(errs.Invalid, c.CommandPath(), "project %s has several targets", file.Name).WithField("--target").WithHint("choose one of: %s", file.TargetNames())
+		return "", badInput(c, "project %s has several targets", file.Name).WithField("--target").WithHint("choose one of: %s", file.TargetNames())
 	}
 	return candidates[0].Name, nil
 }
@@ -79,7 +78,7 @@ func isProjectDir(path string) bool { return fsx.IsDir(path) && projectroot.Find
 func useTarget(c *cobra.Command, file string, use targetUse) error {
 	if projectRootOf(file) == "" || filepath.Ext(file) != ".dsl" {
 		if c.Flags().Changed("target") {
-			return errs.E(errs.Invalid, c.CommandPath(), "%s is not a pipeline of a project", file).WithField("--target").
+			return badInput(c, "%s is not a pipeline of a project", file).WithField("--target").
 				WithHint("omit the flag, or put a %s in or above the pipeline's directory", projectroot.FileName)
 		}
 		return nil
@@ -169,7 +168,7 @@ func (o *openedProject) report(c *cobra.Command) error {
 		return nil
 	}
 	if blocked := o.countBlocked(); blocked > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "note: these errors keep %s downstream from being checked in full\n", plural(blocked, "pipeline"))
+		eprintf(c, "note: these errors keep %s downstream from being checked in full\n", plural(blocked, "pipeline"))
 	}
 	return clibase.ErrDiagnosed
 }
@@ -218,7 +217,7 @@ func (t herdTables) Names(ctx context.Context, herd string) (names []string, _ e
 // dialTarget connects to the cluster, and checks that it has the target's herd.
 func (o *openedProject) dialTarget(c *cobra.Command) (*apiclient.Client, error) {
 	if o.Target.Herd == "" {
-		return nil, errs.E(errs.Invalid, c.CommandPath(), "the target names no herd").At(o.shownFile()).WithHint("add one, as in `targets: {dev: {herd: dev}}`")
+		return nil, badInput(c, "the target names no herd").At(o.shownFile()).WithHint("add one, as in `targets: {dev: {herd: dev}}`")
 	}
 	if herd := c.Flag("herd"); herd != nil && herd.Changed && herd.Value.String() != o.Target.Herd {
 		return nil, badUsage(c, "target %s runs in herd %s, so omit --herd", o.Target.Name, o.Target.Herd)
@@ -268,7 +267,7 @@ func checkParamsUsed(c *cobra.Command, pipelines []*project.Pipeline, values map
 			return ok
 		}
 		if !slices.ContainsFunc(pipelines, isDeclared) {
-			return errs.E(errs.Invalid, c.CommandPath(), "none of the pipelines has a parameter %q", name).WithField("--param").WithHint("omit it; a variable of the project changes with --target")
+			return badInput(c, "none of the pipelines has a parameter %q", name).WithField("--param").WithHint("omit it; a variable of the project changes with --target")
 		}
 	}
 	return nil

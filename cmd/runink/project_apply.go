@@ -69,7 +69,7 @@ func openDeployment(c *cobra.Command, dir string, archs []string) (*deployment, 
 		return nil, err
 	}
 	if o.part != "." {
-		return nil, errs.E(errs.Invalid, c.CommandPath(), "%s is only a part of project %s, which is deployed as a whole", dir, o.Name).WithHint("name the directory %s", o.shownRoot)
+		return nil, badInput(c, "%s is only a part of project %s, which is deployed as a whole", dir, o.Name).WithHint("name the directory %s", o.shownRoot)
 	}
 	d := &deployment{openedProject: o, c: c, archs: archs}
 	if d.api, err = o.dialTarget(c); err != nil {
@@ -167,7 +167,7 @@ func (d *deployment) apply(req *v1.ApplyProjectRequest) error {
 	if err != nil {
 		return err
 	}
-	if c.Flag("output").Value.String() == "table" {
+	if outputForm(c) == "table" {
 		if err := emit(c, changes, func(w io.Writer) { printProjectChanges(w, changes.Changes) }); err != nil {
 			return err
 		}
@@ -183,9 +183,9 @@ func (d *deployment) apply(req *v1.ApplyProjectRequest) error {
 		return err
 	}
 	for _, w := range applied.Warnings {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", clibase.AppendEscaped(nil, []byte(w), ""))
+		eprintf(c, "warning: %s\n", sanitize(w))
 	}
-	return emit(c, applied, func(w io.Writer) { fmt.Fprintf(w, "%s; %s\n", describeProject(applied), countChanges(changes.Changes)) })
+	return emitf(c, applied, "%s; %s\n", describeProject(applied), countChanges(changes.Changes))
 }
 
 // findInputs returns the files of the pipelines that run by themselves, and reports the pipelines that cannot.

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -46,7 +45,7 @@ func (r *clusterRunner) useFallback(p *plan.Plan) error {
 		if named, _ := plan.SplitHerd(name, ""); named != "" || name == plan.AnnotationsTable || r.isWritten[name] || slices.Contains(existing, name) {
 			continue
 		}
-		fmt.Fprintf(r.c.ErrOrStderr(), "%s reads table %s from herd %s\n", p.Name, name, r.fallback)
+		eprintf(r.c, "%s reads table %s from herd %s\n", p.Name, name, r.fallback)
 		if digest, isDefined := p.Definitions[name]; isDefined {
 			delete(p.Definitions, name)
 			p.Definitions[plan.InHerd(r.fallback, name)] = digest

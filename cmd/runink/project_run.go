@@ -130,13 +130,13 @@ func selectTasks(c *cobra.Command, o *openedProject, f runFlags) (tasks []projec
 func (f *projectRunFlags) checkRange(c *cobra.Command, selected []*project.Pipeline, params map[string]string) error {
 	const usage = "pass --partition 2026-03-10, or --from 2026-03-01 --to 2026-03-31"
 	refuse := func(format string, args ...any) error {
-		return errs.E(errs.Invalid, c.CommandPath(), format, args...).WithHint(usage)
+		return badInput(c, format, args...).WithHint(usage)
 	}
 	first := slices.IndexFunc(selected, func(x *project.Pipeline) bool { return x.Plan().Partitioned != nil })
 	_, hasParam := params[plan.ParamPartition]
 	switch hasRange := f.partition+f.from+f.to != ""; {
 	case first < 0 && hasRange:
-		return errs.E(errs.Invalid, c.CommandPath(), "none of the pipelines has partitions").WithHint("omit --partition, --from and --to")
+		return badInput(c, "none of the pipelines has partitions").WithHint("omit --partition, --from and --to")
 	case first < 0:
 		return nil
 	case !hasRange || hasParam:
@@ -188,7 +188,7 @@ func (f *projectRunFlags) runsOf(p *plan.Plan, params map[string]string) (runs [
 }
 
 func runTasks(c *cobra.Command, tasks []projectTask) error {
-	form := c.Flag("output").Value.String()
+	form := outputForm(c)
 	outcomes := []*pipelineOutcome{}
 	failedAbove := map[*project.Pipeline]string{}
 	var failures []string

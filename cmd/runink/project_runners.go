@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -138,7 +137,7 @@ func (r *clusterRunner) upload(x *project.Pipeline, params map[string]string) (*
 func (r *clusterRunner) warnOfSecondRun(p *plan.Plan) {
 	for _, s := range r.schedules {
 		if s.Name == p.Name && s.State == "active" && slices.ContainsFunc(s.On, func(table string) bool { return r.isWritten[table] }) {
-			fmt.Fprintf(r.c.ErrOrStderr(), "warning: %s runs twice, because its schedule starts it too; to avoid that, do not select it\n", p.Name)
+			eprintf(r.c, "warning: %s runs twice, because its schedule starts it too; to avoid that, do not select it\n", p.Name)
 		}
 	}
 	for _, table := range p.ManagedTables(plan.KindSink) {
@@ -156,7 +155,7 @@ func (r *clusterRunner) submit(p *plan.Plan, request *v1.SubmitRunRequest, into 
 	run, err = followRun(r.c.Context(), r.api, run.Id, func(now *v1.Run) error {
 		if now.State == "pending" && now.Reason != "" && now.Reason != waitsFor {
 			waitsFor = now.Reason
-			fmt.Fprintf(r.c.ErrOrStderr(), "%s: run %s is pending: %s\n", p.Name, now.Id, now.Reason)
+			eprintf(r.c, "%s: run %s is pending: %s\n", p.Name, now.Id, now.Reason)
 		}
 		return nil
 	})

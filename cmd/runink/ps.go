@@ -8,8 +8,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/clibase"
-	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 )
 
 func newPsCmd() *cobra.Command {
@@ -23,25 +21,16 @@ func newPsCmd() *cobra.Command {
 With a run ID, show each of the run's slices with its node and progress.`,
 		Example: `  runink ps --all --herd analytics
   runink ps 1hkz3v0c8q2m4x7a`,
-		Args: func(c *cobra.Command, args []string) error {
-			if len(args) > 1 {
-				return errs.E(errs.Invalid, c.CommandPath(), "expected at most one run").WithHint("see `%s --help`", c.CommandPath())
-			}
-			return nil
-		},
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		Args: atMostOneArg("run"),
+		RunE: withAPI(func(c *clusterCmd) error {
 			if state != "" {
 				if err := clibase.OneOf("--state", state, "pending", "running", "committing", "succeeded", "failed", "cancelled"); err != nil {
 					return err
 				}
 			}
-			cl := v1.NewRunServiceClient(api)
-			if len(args) == 1 {
-				r, err := cl.Get(c.Context(), &v1.GetRunRequest{Id: args[0]})
-				if err != nil {
-					return err
-				}
-				return emit(c, r, func(w io.Writer) {
+			cl := v1.NewRunServiceClient(c)
+			if len(c.args) == 1 {
+				return emitReply(c, cl.Get, &v1.GetRunRequest{Id: c.args[0]}, func(w io.Writer, r *v1.Run) {
 					if rejected {
 						printRejected(w, r)
 						return
@@ -50,7 +39,7 @@ With a run ID, show each of the run's slices with its node and progress.`,
 				})
 			}
 			if limit < 0 {
-				return errs.E(errs.Invalid, c.CommandPath(), "%d is negative", limit).WithField("--limit").WithHint("specify a number of runs, or omit the flag")
+				return badInput(c, "%d is negative", limit).WithField("--limit").WithHint("specify a number of runs, or omit the flag")
 			}
 			req := &v1.ListRunsRequest{Herd: herd, State: state, Live: !all && state == ""}
 			if limit == 0 && !req.Live {
@@ -70,7 +59,7 @@ With a run ID, show each of the run's slices with its node and progress.`,
 	}
 	addClientFlags(c)
 	addOutputFlag(c)
-	c.Flags().StringVar(&herd, "herd", "", "filter by herd")
+	addHerdFilter(c, &herd)
 	c.Flags().StringVar(&state, "state", "", "filter by state: pending, running, committing, succeeded, failed, cancelled")
 	c.Flags().IntVar(&limit, "limit", 0, "maximum number of runs (default: 100 with --all or --state, otherwise unlimited)")
 	c.Flags().BoolVarP(&all, "all", "a", false, "include finished runs")

@@ -280,7 +280,7 @@ func (c *realCluster) client() *apiclient.Client {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	api, err := dialContext(newRootCmd(), cfg, "test", cfg.Contexts["test"])
+	api, err := (&clientContext{cfg.Contexts["test"], "test", cfg, newRootCmd()}).dial()
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +14,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
@@ -46,8 +46,8 @@ cluster. A leader keeps only the decisions that it has made since it became lead
 				}
 				return replayFile(c, args[0], int(last))
 			}
-			return withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-				return replayCluster(c, api, last, save)
+			return withAPI(func(c *clusterCmd) error {
+				return replayCluster(c, last, save)
 			})(c, args)
 		},
 	}
@@ -74,8 +74,8 @@ func replayFile(c *cobra.Command, path string, last int) error {
 	return replayDecisions(c, all)
 }
 
-func replayCluster(c *cobra.Command, api *apiclient.Client, last int32, save string) error {
-	stream, err := v1.NewSchedulerServiceClient(api).Decisions(c.Context(), &v1.DecisionsRequest{Last: last})
+func replayCluster(c *clusterCmd, last int32, save string) error {
+	stream, err := v1.NewSchedulerServiceClient(c).Decisions(c.Context(), &v1.DecisionsRequest{Last: last})
 	if err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ type difference struct {
 }
 
 // replayDecisions replays the decisions and prints the results. It returns an error if any result differs.
-func replayDecisions(c *cobra.Command, all []*scheduler.Decision) error {
+func replayDecisions(c command, all []*scheduler.Decision) error {
 	out := struct {
 		Decisions []replayResult `json:"decisions"`
 		Different int            `json:"different"`
@@ -223,7 +223,7 @@ func replayDecisions(c *cobra.Command, all []*scheduler.Decision) error {
 		}
 		for _, v := range out.Decisions {
 			for _, d := range v.Differences {
-				fmt.Fprintf(w, "decision %d, run %s, region %d\n  recorded: %s\n  now:      %s\n", v.Seq, d.Run, d.Region, orNothing(d.Recorded), orNothing(d.Now))
+				fmt.Fprintf(w, "decision %d, run %s, region %d\n  recorded: %s\n  now:      %s\n", v.Seq, d.Run, d.Region, cmp.Or(d.Recorded, "nothing"), cmp.Or(d.Now, "nothing"))
 			}
 		}
 	}); err != nil {
@@ -237,11 +237,4 @@ func replayDecisions(c *cobra.Command, all []*scheduler.Decision) error {
 		return e.WithHint("the decisions were made by version %s, but this is %s; replay them with the version that made them", version, localVersion)
 	}
 	return e.WithHint("the same input must produce the same result; save it with `runink replay --save FILE` and report a bug")
-}
-
-func orNothing(s string) string {
-	if s == "" {
-		return "nothing"
-	}
-	return s
 }

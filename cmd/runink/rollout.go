@@ -11,64 +11,51 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/upgrade"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/nodelist"
 	"github.com/runink/runink/internal/rollout"
 )
 
 func newRolloutCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "rollout", Short: "Inspect, pause, cancel and reverse upgrades and reboots",
 		Long:    `"runink node upgrade" and "runink node reboot" start rollouts. Without an ID, these commands use the latest one.`,
 		Example: "  runink rollout list",
-	}
-	addClientFlags(c)
-	c.AddCommand(newRolloutListCmd(), newRolloutGetCmd(),
+	}, newRolloutListCmd(), newRolloutGetCmd(),
 		newRolloutChangeCmd("pause", "Restart no more nodes, and return the draining ones to service"),
 		newRolloutChangeCmd("resume", "Continue a paused or stopped rollout, and retry its failed nodes"),
 		newRolloutChangeCmd("cancel", "End a rollout, or leave some of its nodes out"),
 		newRolloutChangeCmd("undo", "Return the nodes of an upgrade to what they ran before"))
-	return c
 }
 
 func newRolloutListCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "list", Short: "List rollouts", Args: cobra.NoArgs, Example: "  runink rollout list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewRolloutServiceClient(api).List(c.Context(), &v1.ListRolloutsRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewRolloutServiceClient, v1.RolloutServiceClient.List, &v1.ListRolloutsRequest{},
+			func(w io.Writer, resp *v1.ListRolloutsResponse) {
 				row(w, "ID", "STATE", "STARTED", "REASON", "NODES")
 				for _, r := range resp.Rollouts {
 					row(w, r.Id, r.State, time.Unix(r.Started, 0).Format(time.DateTime), r.Reason, countPhases(r))
 				}
-			})
-		}),
-	}
-	addOutputFlag(c)
-	return c
+			}),
+	})
 }
 
 func newRolloutGetCmd() *cobra.Command {
-	c := &cobra.Command{
+	return withOutputFlag(&cobra.Command{
 		Use: "get [ID]", Short: "Show the progress of each node", Args: cobra.MaximumNArgs(1), Example: "  runink rollout get",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			id, err := rolloutID(c, args)
+		RunE: withAPI(func(c *clusterCmd) error {
+			id, err := rolloutID(c)
 			if err != nil {
 				return err
 			}
-			r, err := v1.NewRolloutServiceClient(api).Get(c.Context(), &v1.GetRolloutRequest{Id: id})
+			r, err := v1.NewRolloutServiceClient(c).Get(c.Context(), &v1.GetRolloutRequest{Id: id})
 			if err != nil {
 				return err
 			}
 			return emitRollout(c, r)
 		}),
-	}
-	addOutputFlag(c)
-	return c
+	})
 }
 
 func newRolloutChangeCmd(action, short string) *cobra.Command {
@@ -76,8 +63,8 @@ func newRolloutChangeCmd(action, short string) *cobra.Command {
 	var detach bool
 	c := &cobra.Command{
 		Use: action + " [ID]", Short: short, Args: cobra.MaximumNArgs(1), Example: "  runink rollout " + action,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			id, err := rolloutID(c, args)
+		RunE: withAPI(func(c *clusterCmd) error {
+			id, err := rolloutID(c)
 			if err != nil {
 				return err
 			}
@@ -85,12 +72,12 @@ func newRolloutChangeCmd(action, short string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r, err := v1.NewRolloutServiceClient(api).Change(c.Context(), &v1.ChangeRolloutRequest{Id: id, Action: action, Nodes: names})
+			r, err := v1.NewRolloutServiceClient(c).Change(c.Context(), &v1.ChangeRolloutRequest{Id: id, Action: action, Nodes: names})
 			if err != nil {
 				return err
 			}
 			if action == "undo" && !detach {
-				return followRollout(c, api, r)
+				return followRollout(c, r)
 			}
 			return emitRollout(c, r)
 		}),
@@ -101,24 +88,23 @@ func newRolloutChangeCmd(action, short string) *cobra.Command {
 	case "undo":
 		c.Flags().BoolVar(&detach, "detach", false, detachUsage)
 	}
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
-func rolloutID(c *cobra.Command, args []string) (uint32, error) {
-	if len(args) == 0 {
+func rolloutID(c *clusterCmd) (uint32, error) {
+	if len(c.args) == 0 {
 		return 0, nil
 	}
-	id, err := strconv.ParseUint(args[0], 10, 32)
+	id, err := strconv.ParseUint(c.args[0], 10, 32)
 	if err != nil || id == 0 {
-		return 0, badUsage(c, "%q is not the ID of a rollout", args[0])
+		return 0, badUsage(c, "%q is not the ID of a rollout", c.args[0])
 	}
 	return uint32(id), nil
 }
 
 // followRollout waits for a rollout, and fails unless it has changed all its nodes.
-func followRollout(c *cobra.Command, api *apiclient.Client, r *v1.Rollout) error {
-	r, err := upgrade.Follow(c.Context(), v1.NewRolloutServiceClient(api), r, c.ErrOrStderr())
+func followRollout(c *clusterCmd, r *v1.Rollout) error {
+	r, err := upgrade.Follow(c.Context(), v1.NewRolloutServiceClient(c), r, c.ErrOrStderr())
 	if err != nil {
 		return err
 	}
@@ -133,7 +119,7 @@ func followRollout(c *cobra.Command, api *apiclient.Client, r *v1.Rollout) error
 	return nil
 }
 
-func emitRollout(c *cobra.Command, r *v1.Rollout) error {
+func emitRollout(c command, r *v1.Rollout) error {
 	return emit(c, r, func(w io.Writer) {
 		row(w, fmt.Sprintf("rollout %d is %s: %s", r.Id, r.State, r.Reason))
 		row(w, "NODE", "PHASE", "SINCE", "DETAIL")

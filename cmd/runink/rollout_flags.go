@@ -34,8 +34,8 @@ func (f *rolloutFlags) add(c *cobra.Command) {
 	fl.BoolVar(&f.detach, "detach", false, detachUsage)
 }
 
-func (f *rolloutFlags) parse(c *cobra.Command, args []string) (upgrade.Group, upgrade.Pace, error) {
-	names, err := nodelist.Expand(args...)
+func (f *rolloutFlags) parse(c *clusterCmd) (upgrade.Group, upgrade.Pace, error) {
+	names, err := nodelist.Expand(c.args...)
 	pace := f.pace
 	digits, percent := strings.CutSuffix(f.maxUnavailable, "%")
 	limit, limitErr := strconv.ParseInt(digits, 10, 32)

@@ -118,7 +118,7 @@ show the program's output instead, and exit with its exit code.`,
 				return badUsage(c, "--watch requires --local; use --wait to follow a run on the cluster")
 			}
 			if len(f.secrets) > 0 {
-				return errs.E(errs.Invalid, c.CommandPath(), "this flag requires --local, because cluster runs use the herd's secrets").WithField("--secret").
+				return badInput(c, "this flag requires --local, because cluster runs use the herd's secrets").WithField("--secret").
 					WithHint("store the secret with: runink secret put --herd HERD PATH < FILE")
 			}
 			api, err := dialAPI(c)
@@ -192,7 +192,7 @@ func runRemote(c *cobra.Command, api *apiclient.Client, file string, f runFlags)
 				return
 			}
 			fmt.Fprintf(w, "%s\n", run.Id)
-			fmt.Fprintf(c.ErrOrStderr(), "submitted; follow it with `runink watch %s`\n", run.Id)
+			eprintf(c, "submitted; follow it with `runink watch %s`\n", run.Id)
 		})
 	}
 	return watchRun(c, api, run.Id, !f.usage)
@@ -202,7 +202,7 @@ func runRemote(c *cobra.Command, api *apiclient.Client, file string, f runFlags)
 func submitRun(c *cobra.Command, api *apiclient.Client, req *v1.SubmitRunRequest) (*v1.Run, error) {
 	run, err := v1.NewRunServiceClient(api).Submit(withTraceparent(c), req)
 	for _, w := range run.GetWarnings() {
-		fmt.Fprintln(c.ErrOrStderr(), "warning:", w)
+		eprintLine(c, "warning:", w)
 	}
 	return run, err
 }
@@ -381,13 +381,16 @@ func sourceFiles(p *plan.Plan, dir string, params, inputFiles map[string]string,
 }
 
 func unknownSourceError(p *plan.Plan, name string) error {
-	var sourceNames []string
+	return errs.E(errs.Invalid, "run", "the pipeline has no source %q", name).WithField("--input").WithHint("available sources: %s", strings.Join(sourceNames(p), ", "))
+}
+
+func sourceNames(p *plan.Plan) (names []string) {
 	for _, b := range p.Blocks {
 		if b.Kind == plan.KindSource {
-			sourceNames = append(sourceNames, b.Name)
+			names = append(names, b.Name)
 		}
 	}
-	return errs.E(errs.Invalid, "run", "the pipeline has no source %q", name).WithField("--input").WithHint("available sources: %s", strings.Join(sourceNames, ", "))
+	return names
 }
 
 // bundleFile is a local bundle file and its plan.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -181,7 +180,7 @@ func runBatch(c *cobra.Command, b localBatch) (*local.Result, error) {
 // localEngine runs a plan in this process. llmEnv holds additional environment variables for the plan's @llm steps.
 // warned holds, by block, the warnings that were already printed.
 func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, llmEnv map[string]string, warned map[string][]string, prefetcher *connect.Prefetcher, stream local.StreamOptions) (*local.Result, error) {
-	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+	log := stderrLog(c)
 	connectors := &connect.Connectors{Plan: p, Params: params, Secrets: clibase.StringValues(secrets), Log: c.ErrOrStderr(), Prefetcher: prefetcher}
 	models := chat.New(llm.Setup{Secrets: clibase.StringValues(secrets), StateDir: stream.State, Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(llmEnv)})
 	res, err := local.Run(c.Context(), p, dir, params, stock.Program(), local.Options{
@@ -387,8 +386,7 @@ func printMetrics(w io.Writer, bySlice map[string][]sdk.Metric) {
 	if len(bySlice) == 0 {
 		return
 	}
-	fmt.Fprintln(w)
-	row(w, "METRIC", "SLICE", "COUNT", "MEAN")
+	nextTable(w, "METRIC", "SLICE", "COUNT", "MEAN")
 	for slice, measured := range mapsx.Sorted(bySlice) {
 		for _, m := range measured {
 			mean := "-"

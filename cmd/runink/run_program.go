@@ -90,7 +90,7 @@ func checkRunFlags(c *cobra.Command, kind runKind, local bool) error {
 	return nil
 }
 
-func (f *programFlags) spec(c *cobra.Command, herd, program string) (*v1.JobSpec, error) {
+func (f *programFlags) spec(c command, herd, program string) (*v1.JobSpec, error) {
 	if f.cpus < 1 || f.nodes < 1 || f.gpus < 0 || f.timeLimit < 0 {
 		return nil, badUsage(c, "--cpus and --nodes must be at least 1, and --gpus and --time must not be negative")
 	}
@@ -172,6 +172,6 @@ func runProgram(c *cobra.Command, args []string, run runFlags, f *programFlags) 
 	}
 	return emit(c, resp, func(w io.Writer) {
 		fmt.Fprintln(w, resp.Id)
-		fmt.Fprintf(c.ErrOrStderr(), "submitted; follow it with `runink attach %d`\n", resp.Id)
+		eprintf(c, "submitted; follow it with `runink attach %d`\n", resp.Id)
 	})
 }

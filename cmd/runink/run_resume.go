@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -87,7 +86,7 @@ func (x planChooser) reuse(ctx context.Context, code *compile.Code) (r *compile.
 		return nil, match == compile.Unproven, nil
 	}
 	if p.Version < plan.Version {
-		fmt.Fprintf(x.c.ErrOrStderr(), "note: %s keeps the plan and the results of an earlier release, until you edit it or use --reread\n", code.Name)
+		eprintf(x.c, "note: %s keeps the plan and the results of an earlier release, until you edit it or use --reread\n", code.Name)
 	}
 	return r, false, nil
 }
@@ -116,7 +115,7 @@ func (x planChooser) compileForOldCheckpoint(ctx context.Context, code *compile.
 	if problem := migrate.WhyNotResume(p, changes); problem != "" {
 		return nil, migrate.PlanRequired(code.Name, problem, x.commands())
 	}
-	fmt.Fprintf(x.c.ErrOrStderr(), "note: an earlier release wrote the checkpoint of %s; it continues with a new plan, and so with the results of this release\n", code.Name)
+	eprintf(x.c, "note: an earlier release wrote the checkpoint of %s; it continues with a new plan, and so with the results of this release\n", code.Name)
 	return r, nil
 }
 
@@ -210,7 +209,7 @@ func (x planChooser) chooseAll(ctx context.Context, compileAnew func() (*compile
 			return nil, err
 		}
 		if isUnrecorded {
-			fmt.Fprintf(x.c.ErrOrStderr(), "note: an earlier release wrote the checkpoint of %s; if a new plan cannot keep its state, `runink run` shows how to adopt the old one\n", code.Name)
+			eprintf(x.c, "note: an earlier release wrote the checkpoint of %s; if a new plan cannot keep its state, `runink run` shows how to adopt the old one\n", code.Name)
 		}
 		if r != nil {
 			reused, stored[code.Name] = r, r.Plans[0]

@@ -135,7 +135,7 @@ func (f *streamFlags) localOptions(c *cobra.Command, p *plan.Plan, reread bool) 
 	unhook := context.AfterFunc(firstInterrupt, func() {
 		secondInterrupt, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		fmt.Fprintln(c.ErrOrStderr(), "taking a checkpoint; press Ctrl-C again to stop without one")
+		eprintf(c, "taking a checkpoint; press Ctrl-C again to stop without one\n")
 		<-secondInterrupt.Done()
 		cancel()
 	})

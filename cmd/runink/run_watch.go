@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -53,12 +52,12 @@ func watchLocal(c *cobra.Command, file string, f runFlags) error {
 			errs.Print(c.ErrOrStderr(), err, c.CommandPath())
 		}
 		if ctx.Err() == nil {
-			fmt.Fprintln(c.ErrOrStderr(), "watching for changes; press Ctrl-C to stop")
+			eprintf(c, "watching for changes; press Ctrl-C to stop\n")
 		}
 		if watcher.Wait(); c.Context().Err() != nil {
 			return nil
 		}
-		fmt.Fprintf(c.ErrOrStderr(), "\nrunning %s again\n", file)
+		eprintf(c, "\nrunning %s again\n", file)
 	}
 }
 

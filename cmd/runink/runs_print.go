@@ -112,16 +112,14 @@ func printSlices(w io.Writer, regions []*v1.RunRegion) {
 // printStages prints the stages of a run that is divided into tasks, and each slice's share of the work.
 func printStages(w io.Writer, scaling *v1.RunScaling) {
 	if len(scaling.GetStages()) > 0 {
-		fmt.Fprintln(w)
-		row(w, "STAGE", "NAME", "TASKS", "RUNNING", "TIME", "SKEW", "SHUFFLED", "SPILLED", "RETRIES", "CHOICE")
+		nextTable(w, "STAGE", "NAME", "TASKS", "RUNNING", "TIME", "SKEW", "SHUFFLED", "SPILLED", "RETRIES", "CHOICE")
 	}
 	for _, s := range scaling.GetStages() {
 		row(w, s.Number, s.Name, fmt.Sprintf("%d/%d", s.Done, s.Tasks), s.Running, overview.StageTime(s), overview.Skew(s),
 			units.Size(s.ShuffledBytes), units.Size(s.SpilledBytes), s.Retries, s.Choice)
 	}
 	if len(scaling.GetSlices()) > 0 {
-		fmt.Fprintln(w)
-		row(w, "SLICE", "TASKS", "TIME", "SHARE")
+		nextTable(w, "SLICE", "TASKS", "TIME", "SHARE")
 	}
 	for i, share := range overview.Shares(scaling.GetSlices()) {
 		s := scaling.Slices[i]
@@ -147,8 +145,7 @@ func printUsage(w io.Writer, blocks []string, counts map[string]*v1.BlockCount) 
 	if len(blocks) == 0 {
 		return
 	}
-	fmt.Fprintln(w)
-	row(w, "BLOCK", "ROWS", "TIME", "MEMORY", "SPILLED")
+	nextTable(w, "BLOCK", "ROWS", "TIME", "MEMORY", "SPILLED")
 	for _, b := range blocks {
 		c := counts[b]
 		row(w, b, c.In, overview.Busy(c.BusyMicros), units.Size(c.Memory), units.Size(c.Spilled))
@@ -160,8 +157,7 @@ func printQuality(w io.Writer, results []*v1.QualityResult) {
 	if len(results) == 0 {
 		return
 	}
-	fmt.Fprintln(w)
-	row(w, "RULE", "BLOCK", "RESULT", "MEASURED", "MUST BE", "PLACE")
+	nextTable(w, "RULE", "BLOCK", "RESULT", "MEASURED", "MUST BE", "PLACE")
 	for _, r := range results {
 		verdict := "passed"
 		if !r.Passed && r.Severity == quality.Block {

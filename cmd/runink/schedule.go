@@ -12,7 +12,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/clibase"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicesx"
@@ -20,36 +19,28 @@ import (
 )
 
 func newScheduleCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "schedule", Short: "Run pipelines on a cron schedule, or when tables change",
 		Long: `After you add a pipeline with @schedule to a cluster, the cluster runs it on that schedule. The runs appear
 in "runink ps" and belong to the user who added the schedule.`,
 		Example: "  runink schedule add report.dsl",
-	}
-	addClientFlags(c)
-	c.AddCommand(newScheduleAddCmd(), newScheduleListCmd(), newSchedulePartitionsCmd(), newSchedulePauseCmd(), newScheduleResumeCmd(), newScheduleRemoveCmd())
-	return c
+	}, newScheduleAddCmd(), newScheduleListCmd(), newSchedulePartitionsCmd(), newSchedulePauseCmd(), newScheduleResumeCmd(), newScheduleRemoveCmd())
 }
 
 func newSchedulePauseCmd() *cobra.Command {
-	c := newScheduleActionCmd("pause", "Pause a schedule", func(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+	c := newScheduleActionCmd("pause", "Pause a schedule", func(c command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
 		s, err := cl.Pause(c.Context(), &v1.PauseScheduleRequest{Herd: s.Herd, Name: s.Name})
 		if err != nil {
 			return err
 		}
-		return emit(c, s, func(w io.Writer) { fmt.Fprintf(w, "schedule %s of herd %s is paused\n", s.Name, s.Herd) })
+		return emitf(c, s, "schedule %s of herd %s is paused\n", s.Name, s.Herd)
 	})
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newScheduleResumeCmd() *cobra.Command {
-	c := newScheduleActionCmd("resume", "Resume a paused or stopped schedule from its next run time", func(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
-		s, err := cl.Resume(c.Context(), &v1.ResumeScheduleRequest{Herd: s.Herd, Name: s.Name})
-		if err != nil {
-			return err
-		}
-		return emit(c, s, func(w io.Writer) {
+	c := newScheduleActionCmd("resume", "Resume a paused or stopped schedule from its next run time", func(c command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+		return emitReply(c, cl.Resume, &v1.ResumeScheduleRequest{Herd: s.Herd, Name: s.Name}, func(w io.Writer, s *v1.Schedule) {
 			fmt.Fprintf(w, "resumed schedule %s of herd %s", s.Name, s.Herd)
 			if s.Next != nil {
 				fmt.Fprintf(w, "; next run at %s", formatTime(s.Next))
@@ -57,26 +48,24 @@ func newScheduleResumeCmd() *cobra.Command {
 			fmt.Fprintln(w)
 		})
 	})
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newScheduleRemoveCmd() *cobra.Command {
-	return newScheduleActionCmd("remove", "Remove a schedule and keep its runs", func(c *cobra.Command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
-		_, err := cl.Delete(c.Context(), &v1.DeleteScheduleRequest{Herd: s.Herd, Name: s.Name})
-		return err
+	return newScheduleActionCmd("remove", "Remove a schedule and keep its runs", func(c command, cl v1.ScheduleServiceClient, s *v1.Schedule) error {
+		return invoke(c, cl.Delete, &v1.DeleteScheduleRequest{Herd: s.Herd, Name: s.Name})
 	})
 }
 
 // newScheduleActionCmd returns a command that applies action to one schedule.
-func newScheduleActionCmd(verb, short string, action func(*cobra.Command, v1.ScheduleServiceClient, *v1.Schedule) error) *cobra.Command {
+func newScheduleActionCmd(verb, short string, action func(command, v1.ScheduleServiceClient, *v1.Schedule) error) *cobra.Command {
 	var herd string
 	c := &cobra.Command{
 		Use: verb + " SCHEDULE", Short: short, Args: exactArgs(1, "one SCHEDULE"),
 		Example: "  runink schedule " + verb + " report",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			cl := v1.NewScheduleServiceClient(api)
-			s, err := findSchedule(c, cl, herd, args[0])
+		RunE: withAPI(func(c *clusterCmd) error {
+			cl := v1.NewScheduleServiceClient(c)
+			s, err := findSchedule(c, cl, herd, c.args[0])
 			if err != nil {
 				return err
 			}
@@ -89,7 +78,7 @@ func newScheduleActionCmd(verb, short string, action func(*cobra.Command, v1.Sch
 
 // findSchedule looks up a schedule by name, or else by the end of the name that a project has given it. The herd is required
 // only if the name is ambiguous.
-func findSchedule(c *cobra.Command, cl v1.ScheduleServiceClient, herd, name string) (*v1.Schedule, error) {
+func findSchedule(c command, cl v1.ScheduleServiceClient, herd, name string) (*v1.Schedule, error) {
 	resp, err := cl.List(c.Context(), &v1.ListSchedulesRequest{Herd: herd})
 	if err != nil {
 		return nil, err
@@ -101,7 +90,7 @@ func findSchedule(c *cobra.Command, cl v1.ScheduleServiceClient, herd, name stri
 	var herds []string
 	for _, s := range found {
 		if s.Name != found[0].Name {
-			return nil, errs.E(errs.Invalid, c.CommandPath(), "%q may mean %s or %s", name, found[0].Name, s.Name).WithField("SCHEDULE").WithHint("write the whole name")
+			return nil, badInput(c, "%q may mean %s or %s", name, found[0].Name, s.Name).WithField("SCHEDULE").WithHint("write the whole name")
 		}
 		herds = append(herds, s.Herd)
 	}
@@ -111,7 +100,7 @@ func findSchedule(c *cobra.Command, cl v1.ScheduleServiceClient, herd, name stri
 	case 1:
 		return found[0], nil
 	}
-	return nil, errs.E(errs.Invalid, c.CommandPath(), "herds %s each have a schedule %q", strings.Join(herds, ", "), name).
+	return nil, badInput(c, "herds %s each have a schedule %q", strings.Join(herds, ", "), name).
 		WithField("--herd").WithHint("add --herd %s", herds[0])
 }
 
@@ -128,12 +117,12 @@ Input files are uploaded once, so every run reads them as they are now. Add the 
 change, or read from a table or from an external system such as S3 or PostgreSQL.`,
 		Example: "  runink schedule add report.dsl\n  runink schedule add report.dsl --param min_price=2 --herd analytics",
 		Args:    exactArgs(1, "one FILE.dsl or FILE.bundle"),
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			if err := useTarget(c, args[0], statedTarget); err != nil {
+		RunE: withAPI(func(c *clusterCmd) error {
+			if err := useTarget(c.Command, c.args[0], statedTarget); err != nil {
 				return err
 			}
 			var setBySchedule []string
-			req, err := prepareRun(c, api, args[0], f, func(p *plan.Plan, params, inputs map[string]string) error {
+			req, err := prepareRun(c.Command, c.Client, c.args[0], f, func(p *plan.Plan, params, inputs map[string]string) error {
 				setBySchedule = p.ParamsOfSchedule()
 				return adaptForSchedule(p, params, inputs)
 			})
@@ -143,14 +132,14 @@ change, or read from a table or from an external system such as S3 or PostgreSQL
 			for _, name := range setBySchedule {
 				delete(req.Params, name)
 			}
-			s, err := v1.NewScheduleServiceClient(api).Put(c.Context(), &v1.PutScheduleRequest{
+			s, err := v1.NewScheduleServiceClient(c).Put(c.Context(), &v1.PutScheduleRequest{
 				RequestId: req.RequestId, Herd: req.Herd, BundleDigest: req.BundleDigest, Params: req.Params, Inputs: req.Inputs, Account: account, Terms: req.Terms,
 			})
 			if err != nil {
 				return err
 			}
 			for _, w := range s.GetWarnings() {
-				fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", clibase.AppendEscaped(nil, []byte(w), ""))
+				eprintf(c, "warning: %s\n", sanitize(w))
 			}
 			return emit(c, s, func(w io.Writer) {
 				if s.Times != "" {
@@ -208,26 +197,20 @@ func adaptForSchedule(p *plan.Plan, params, inputs map[string]string) error {
 }
 
 func newScheduleListCmd() *cobra.Command {
-	var herd string
+	req := &v1.ListSchedulesRequest{}
 	c := &cobra.Command{
 		Use: "list", Short: "List schedules with their next and last run times", Args: cobra.NoArgs,
 		Example: "  runink schedule list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewScheduleServiceClient(api).List(c.Context(), &v1.ListSchedulesRequest{Herd: herd})
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewScheduleServiceClient, v1.ScheduleServiceClient.List, req,
+			func(w io.Writer, resp *v1.ListSchedulesResponse) {
 				row(w, "SCHEDULE", "HERD", "TIMES", "ZONE", "PARTITIONS", "STATE", "NEXT", "LAST", "LAST RUN", "REASON")
 				for _, s := range resp.Schedules {
 					row(w, s.Name, s.Herd, scheduleTimes(s), scheduleZone(s), schedulePartitions(s), s.State, formatTime(s.Next), formatTime(s.Last), strings.TrimSpace(s.LastRun+" "+s.LastState), scheduleReason(s))
 				}
-			})
-		}),
+			}),
 	}
-	c.Flags().StringVar(&herd, "herd", "", "filter by herd")
-	addOutputFlag(c)
-	return c
+	addHerdFilter(c, &req.Herd)
+	return withOutputFlag(c)
 }
 
 func scheduleTimes(s *v1.Schedule) string {

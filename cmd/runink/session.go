@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
@@ -37,22 +35,22 @@ func saveSession(name string, s *v1.LoginSession) (*clientconfig.Session, error)
 
 // dialWithSession connects with the context's login session. It renews the session if necessary, both now and in the
 // background while the command runs.
-func dialWithSession(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context) (*apiclient.Client, error) {
-	s, err := renewSession(cmd, cfg, name, ctx, ctx.Session)
+func (cc *clientContext) dialWithSession() (*apiclient.Client, error) {
+	s, err := cc.renewSession(cc.Session)
 	if err != nil {
 		return nil, err
 	}
 	if s.Renewal != "" {
-		go keepSessionRenewed(cmd, cfg, name, ctx, s)
+		go cc.keepSessionRenewed(s)
 	}
-	return dialAs(cmd, cfg, name, ctx, s.Token, nil)
+	return cc.dialAs(s.Token, nil)
 }
 
 // keepSessionRenewed runs until the command ends or a renewal is refused. The next API call then reports the expired
 // session.
-func keepSessionRenewed(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context, s *clientconfig.Session) {
-	for retry.Sleep(cmd.Context(), max(time.Until(s.Expires)-renewBefore, time.Minute)) == nil {
-		switch renewed, err := renewSession(cmd, cfg, name, ctx, s); {
+func (cc *clientContext) keepSessionRenewed(s *clientconfig.Session) {
+	for retry.Sleep(cc.cmd.Context(), max(time.Until(s.Expires)-renewBefore, time.Minute)) == nil {
+		switch renewed, err := cc.renewSession(s); {
 		case err == nil:
 			s = renewed
 		case errs.KindOf(err) != errs.Unavailable && errs.KindOf(err) != errs.Timeout:
@@ -62,20 +60,20 @@ func keepSessionRenewed(cmd *cobra.Command, cfg *clientconfig.Config, name strin
 }
 
 // renewSession renews s if it expires soon, and returns the current session.
-func renewSession(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context, s *clientconfig.Session) (*clientconfig.Session, error) {
+func (cc *clientContext) renewSession(s *clientconfig.Session) (*clientconfig.Session, error) {
 	if s.Renewal == "" || time.Until(s.Expires) > renewBefore {
 		return s, nil
 	}
-	api, err := dialAs(cmd, cfg, name, ctx, "", nil)
+	api, err := cc.dialAs("", nil)
 	if err != nil {
 		return nil, err
 	}
 	defer api.Close()
-	wait, cancel := context.WithTimeout(cmd.Context(), time.Minute)
+	wait, cancel := context.WithTimeout(cc.cmd.Context(), time.Minute)
 	defer cancel()
 	renewed, err := v1.NewLoginServiceClient(api).Renew(wait, &v1.RenewSessionRequest{Renewal: s.Renewal})
 	if err != nil {
 		return nil, err
 	}
-	return saveSession(name, renewed)
+	return saveSession(cc.name, renewed)
 }

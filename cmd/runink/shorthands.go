@@ -3,8 +3,6 @@ package main
 import (
 	"io"
 
-	"github.com/spf13/cobra"
-
 	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/errs"
 )
@@ -20,6 +18,6 @@ func row(w io.Writer, cells ...any) { clibase.Row(w, cells...) }
 
 func plural(n int, noun string) string { return clibase.Plural(n, noun) }
 
-func badUsage(c *cobra.Command, format string, args ...any) *errs.Error {
+func badUsage(c command, format string, args ...any) *errs.Error {
 	return clibase.BadUsage(c, format, args...)
 }

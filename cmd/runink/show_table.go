@@ -52,7 +52,7 @@ func inspectTable(c *cobra.Command, uri string, rows int) (_ *infer.Table, err e
 		return nil, err
 	}
 	if d := s.Definition; d != nil {
-		return nil, errs.E(errs.Invalid, c.CommandPath(), "%s %s stores no rows", d.Kind(), name).WithHint("query it with %s", query)
+		return nil, badInput(c, "%s %s stores no rows", d.Kind(), name).WithHint("query it with %s", query)
 	}
 	return s.inspect(dir, rows)
 }
@@ -88,7 +88,7 @@ func (s *tableSample) download(c *cobra.Command, herd, name, dir string, rows in
 		return json.Unmarshal(t.Definition, &s.Definition)
 	}
 	if t.Masks != "" {
-		fmt.Fprintln(c.ErrOrStderr(), "note: the columns with personal data are masked")
+		eprintf(c, "note: the columns with personal data are masked\n")
 	}
 	for i := 0; i < len(t.Files) && rows > 0; i++ {
 		path := filepath.Join(dir, fmt.Sprint(i, ".parquet"))

@@ -45,7 +45,7 @@ The command does not require a cluster.`,
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(c.ErrOrStderr(), "%d jobs on %d CPUs; skipped %d lines for jobs that never ran; %d jobs were cut off at their time limit; %d had no time limit\n",
+		eprintf(c, "%d jobs on %d CPUs; skipped %d lines for jobs that never ran; %d jobs were cut off at their time limit; %d had no time limit\n",
 			len(trace.Jobs), size, trace.Unusable, trace.TruncatedJobs, trace.JobsWithoutLimit)
 		return emitJSON(c, results, func(w io.Writer) {
 			wait := func(seconds float64) time.Duration { return time.Duration(seconds) * time.Second }
@@ -56,6 +56,5 @@ The command does not require a cluster.`,
 			}
 		})
 	}
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

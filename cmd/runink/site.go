@@ -17,7 +17,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job"
 )
 
@@ -32,7 +31,7 @@ type siteKind struct {
 	filter        func(*v1.Site) *v1.Site
 	table         func(io.Writer, *v1.Site)
 	// inherit, if set, runs before the put subcommand stores s.
-	inherit func(c *cobra.Command, api *apiclient.Client, s *v1.Site) error
+	inherit func(c *clusterCmd, s *v1.Site) error
 	// adjust, if set, runs after the set subcommand has copied the flags to record, which is one of the records in s.
 	adjust func(f *pflag.FlagSet, before, record proto.Message, s *v1.Site)
 }
@@ -43,53 +42,49 @@ func (k siteKind) commands() (parent, put *cobra.Command) {
 	arg, example := strings.ToUpper(k.name), "  runink "+k.name
 	put = &cobra.Command{
 		Use: "put " + arg, Short: "Create or replace a " + k.name, Args: exactArgs(1, arg), Example: example + " put " + k.sample + " " + k.flags,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			for _, flag := range k.required {
 				if !c.Flags().Changed(flag) {
-					return errs.E(errs.Invalid, c.CommandPath(), "--%s is required", flag).WithHint("for example: %s", strings.TrimSpace(c.Example))
+					return badInput(c, "--%s is required", flag).WithHint("for example: %s", strings.TrimSpace(c.Example))
 				}
 			}
-			s, err := k.build(args[0])
+			s, err := k.build(c.args[0])
 			if err != nil {
 				return err
 			}
 			if k.inherit != nil {
-				if err := k.inherit(c, api, s); err != nil {
+				if err := k.inherit(c, s); err != nil {
 					return err
 				}
 			}
-			if err := putSite(c.Context(), api, s); err != nil {
+			if err := putSite(c.Context(), c.Client, s); err != nil {
 				return err
 			}
-			if err := readStored(c.Context(), api, s); err != nil {
+			if err := readStored(c.Context(), c.Client, s); err != nil {
 				return err
 			}
-			return emit(c, s, func(w io.Writer) { k.table(w, s) })
+			return emitUsing(c, s, k.table)
 		}),
 	}
-	list := &cobra.Command{
+	list := withOutputFlag(&cobra.Command{
 		Use: "list", Short: "List " + cmp.Or(k.plural, k.name+"s"), Args: cobra.NoArgs, Example: example + " list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			s, err := v1.NewSiteServiceClient(api).Get(c.Context(), &v1.GetSiteRequest{})
+		RunE: withAPI(func(c *clusterCmd) error {
+			s, err := v1.NewSiteServiceClient(c).Get(c.Context(), &v1.GetSiteRequest{})
 			if err != nil {
 				return err
 			}
 			return emit(c, k.filter(s), func(w io.Writer) { k.table(w, s) })
 		}),
-	}
+	})
 	remove := &cobra.Command{
 		Use: "delete " + arg, Short: "Delete a " + k.name + " (running jobs continue)", Args: exactArgs(1, arg), Example: example + " delete " + k.sample,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewSiteServiceClient(api).Delete(c.Context(), &v1.DeleteFromSiteRequest{Kind: cmp.Or(k.kind, k.name), Name: args[0]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewSiteServiceClient(c).Delete, &v1.DeleteFromSiteRequest{Kind: cmp.Or(k.kind, k.name), Name: c.args[0]})
 		}),
 	}
 	addOutputFlag(put)
-	addOutputFlag(list)
 	set := k.setCommand()
-	parent = &cobra.Command{Use: k.name, Short: k.short, Example: put.Example + "\n" + set.Example}
-	addClientFlags(parent)
-	parent.AddCommand(put, set, list, remove)
+	parent = clientGroup(&cobra.Command{Use: k.name, Short: k.short, Example: put.Example + "\n" + set.Example}, put, set, list, remove)
 	return parent, put
 }
 
@@ -105,12 +100,12 @@ func putSite(ctx context.Context, api *apiclient.Client, s *v1.Site) error {
 
 // keepForwarding leaves a partition with Slurm unless --forward is given, so that a script which was written before the
 // move does not take the partition's jobs.
-func keepForwarding(c *cobra.Command, api *apiclient.Client, s *v1.Site) error {
+func keepForwarding(c *clusterCmd, s *v1.Site) error {
 	if c.Flags().Changed("forward") {
 		return nil
 	}
 	stored := slices.Clone(s.Partitions)
-	err := readStored(c.Context(), api, &v1.Site{Partitions: stored})
+	err := readStored(c.Context(), c.Client, &v1.Site{Partitions: stored})
 	s.Partitions[0].Forward = stored[0].Forward
 	return err
 }
@@ -160,7 +155,7 @@ func newUserCmd() *cobra.Command {
 		table: func(w io.Writer, s *v1.Site) {
 			row(w, "NAME", "UID", "GID", "GROUPS", "HOME", "LOGINS", "HERDS", "LIMITS")
 			for _, u := range s.Users {
-				row(w, u.Name, fmt.Sprint(u.Uid), fmt.Sprint(u.Gid), strings.Trim(fmt.Sprint(u.Groups), "[]"), u.Home, strings.Join(u.Logins, ","), strings.Join(u.Herds, ","),
+				row(w, u.Name, u.Uid, u.Gid, strings.Trim(fmt.Sprint(u.Groups), "[]"), u.Home, strings.Join(u.Logins, ","), strings.Join(u.Herds, ","),
 					userLimitsText(u.Limits))
 			}
 		},
@@ -222,7 +217,7 @@ func newMountCmd() *cobra.Command {
 		table: func(w io.Writer, s *v1.Site) {
 			row(w, "NAME", "AT", "FROM", "READ-ONLY", "HERDS")
 			for _, m := range s.Mounts {
-				row(w, m.Name, m.Path, cmp.Or(m.Nfs, strings.TrimSpace(m.Type+" "+m.Source), "host"), fmt.Sprint(m.ReadOnly), cmp.Or(strings.Join(m.Herds, ","), "*"))
+				row(w, m.Name, m.Path, cmp.Or(m.Nfs, strings.TrimSpace(m.Type+" "+m.Source), "host"), m.ReadOnly, cmp.Or(strings.Join(m.Herds, ","), "*"))
 			}
 		},
 	}.commands()

@@ -15,7 +15,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slurm/job/notation"
 )
@@ -101,7 +100,7 @@ func newJobAccountCmd() *cobra.Command {
 		table: func(w io.Writer, s *v1.Site) {
 			row(w, "HERD", "SHARES", "QOS", "BORROWS", "NAMES")
 			for _, a := range s.Accounts {
-				row(w, a.Name, fmt.Sprint(max(1, a.Shares)), cmp.Or(strings.Join(a.Qos, ","), "none"), resourcesText(a.Borrow), settingsText(a.Names))
+				row(w, a.Name, max(1, a.Shares), cmp.Or(strings.Join(a.Qos, ","), "none"), resourcesText(a.Borrow), settingsText(a.Names))
 			}
 		},
 	}.commands()
@@ -161,7 +160,7 @@ func newLicenceCmd() *cobra.Command {
 		table: func(w io.Writer, s *v1.Site) {
 			row(w, "NAME", "COUNT")
 			for _, l := range s.Licences {
-				row(w, l.Name, fmt.Sprint(l.Count))
+				row(w, l.Name, l.Count)
 			}
 		},
 	}.commands()
@@ -256,13 +255,13 @@ func newPriorityCmd() *cobra.Command {
 		Example: "  runink priority --fair-share 100000 --half-life 336h",
 	}
 	applyWeightFlags := weightFlags(c.Flags())
-	c.RunE = withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+	c.RunE = withAPI(func(c *clusterCmd) error {
 		for _, name := range []string{"max-age", "half-life"} { // A configuration would take 0 as the default.
 			if f := c.Flag(name); f.Changed && f.Value.String() == "0" {
 				return errs.E(errs.Invalid, "parse --"+name, "the period must be greater than 0").WithHint("for example: --%s 168h", name)
 			}
 		}
-		s, err := editSiteSettings(c.Context(), api, "site.priority", func(s *v1.Site) *v1.Site {
+		s, err := editSiteSettings(c.Context(), c.Client, "site.priority", func(s *v1.Site) *v1.Site {
 			if !applyWeightFlags(s.Priority) {
 				return nil
 			}
@@ -278,6 +277,5 @@ func newPriorityCmd() *cobra.Command {
 		})
 	})
 	addClientFlags(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"io"
 	"slices"
 	"strings"
 
@@ -13,7 +12,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/services/configuration"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/configedit"
 	"github.com/runink/runink/internal/errs"
 )
@@ -38,24 +36,24 @@ func (k siteKind) setCommand() *cobra.Command {
 		Long:        "Change the settings whose flags are given, and keep the others. The defaults below apply only to put.",
 		Example:     "  runink " + k.name + " set " + k.sample + " " + k.flags,
 		Annotations: map[string]string{putFlagsAnnotation: "true"},
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			flags, err := givenSettings(c)
 			if err != nil {
 				return err
 			}
-			s, err := k.set(c, api, args[0], flags)
+			s, err := k.set(c, c.args[0], flags)
 			if err != nil {
 				return err
 			}
-			return emit(c, s, func(w io.Writer) { k.table(w, s) })
+			return emitUsing(c, s, k.table)
 		}),
 	}
 }
 
 // givenSettings returns the flags with which a set command is to change its record.
-func givenSettings(c *cobra.Command) (flags []*pflag.Flag, err error) {
+func givenSettings(c *clusterCmd) (flags []*pflag.Flag, err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if isSettingFlag(c, f) {
+		if isSettingFlag(c.Command, f) {
 			flags = append(flags, f)
 		}
 	})
@@ -85,7 +83,7 @@ func addPutFlags(c *cobra.Command) {
 }
 
 // set changes a record, and returns a site that has only that record.
-func (k siteKind) set(c *cobra.Command, api *apiclient.Client, name string, flags []*pflag.Flag) (*v1.Site, error) {
+func (k siteKind) set(c *clusterCmd, name string, flags []*pflag.Flag) (*v1.Site, error) {
 	built, err := k.build(name)
 	if err != nil {
 		return nil, err
@@ -93,7 +91,7 @@ func (k siteKind) set(c *cobra.Command, api *apiclient.Client, name string, flag
 	given := &v1.Configuration{Site: built}
 	sections := configuration.Sections()
 	section := sections[slices.IndexFunc(sections, func(s configuration.Section) bool { return len(s.Records(given)) > 0 })]
-	_, err = configedit.Edit(c.Context(), api, []string{section.Name}, func(config *v1.Configuration) error {
+	_, err = configedit.Edit(c.Context(), c.Client, []string{section.Name}, func(config *v1.Configuration) error {
 		record := findRecord(section, config, name)
 		if record == nil {
 			return missingRecord(k.name, name)
@@ -110,7 +108,7 @@ func (k siteKind) set(c *cobra.Command, api *apiclient.Client, name string, flag
 	if err != nil {
 		return nil, err
 	}
-	stored, err := v1.NewSiteServiceClient(api).Get(c.Context(), &v1.GetSiteRequest{})
+	stored, err := v1.NewSiteServiceClient(c).Get(c.Context(), &v1.GetSiteRequest{})
 	result := &v1.Configuration{Site: &v1.Site{}}
 	if record := findRecord(section, &v1.Configuration{Site: stored}, name); record != nil {
 		section.Add(result, record)

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/slurm/job/plain"
 )
 
@@ -39,8 +38,8 @@ func newSlurmCmd() *cobra.Command {
 		}
 		return nil
 	}
-	c.RunE = withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-		stored, err := editSiteSettings(c.Context(), api, "site.slurm", applyFlags)
+	c.RunE = withAPI(func(c *clusterCmd) error {
+		stored, err := editSiteSettings(c.Context(), c.Client, "site.slurm", applyFlags)
 		if err != nil {
 			return err
 		}
@@ -51,6 +50,5 @@ func newSlurmCmd() *cobra.Command {
 		})
 	})
 	addClientFlags(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"log/slog"
-
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -28,12 +25,12 @@ token's permissions. The context supplies only the cluster's addresses and CA, a
 				return err
 			}
 			defer anonymous.Close()
-			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+			log := stderrLog(c)
 			l, err := restd.Listen(c.Context(), listen, certFile, keyFile, log)
 			if err != nil {
 				return err
 			}
-			fmt.Fprintln(c.OutOrStdout(), "Serving Slurm's REST API at", l.Addr())
+			printLine(c, "Serving Slurm's REST API at", l.Addr())
 			return restd.Serve(c.Context(), l, v1.NewJobServiceClient(anonymous), log)
 		},
 	}

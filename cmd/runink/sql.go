@@ -77,7 +77,7 @@ func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
 		if err != nil {
 			return err
 		}
-		return fetchFiles(c, api, run, out, root.Dir)
+		return fetchFiles(&clusterCmd{Command: c, Client: api}, run, out, root.Dir)
 	}
 	return fetchTo(c, paths[sink.Name], fetch)
 }
@@ -102,7 +102,7 @@ func submitQuery(c *cobra.Command, api *apiclient.Client, q *sqlcmd.ClusterQuery
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintln(c.ErrOrStderr(), "run", run.Id)
+	eprintLine(c, "run", run.Id)
 	return awaitQuery(ctx, api, run, c.ErrOrStderr())
 }
 

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,7 +93,7 @@ func (f *listenFlags) complete(c *cobra.Command) (err error) {
 	// Package sqlexec hands the worker over to runink-sql, if that is installed.
 	f.WorkerPath, err = os.Executable()
 	f.WorkerArgs = []string{"runink", "sql", "--" + worker.Flag}
-	f.Log = slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+	f.Log = stderrLog(c)
 	return err
 }
 
@@ -116,6 +114,6 @@ func serveSQL(c *cobra.Command, f *listenFlags) error {
 	if !worker.HasSandbox() {
 		f.Log.Warn("queries run without a sandbox, because this kernel has no Landlock")
 	}
-	fmt.Fprintln(c.OutOrStdout(), "Serving tables to PostgreSQL clients at", server.Addr())
+	printLine(c, "Serving tables to PostgreSQL clients at", server.Addr())
 	return server.Serve(c.Context())
 }

@@ -8,8 +8,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/internal/apiclient"
-	"github.com/runink/runink/internal/errs"
 )
 
 func newStopCmd() *cobra.Command {
@@ -23,20 +21,20 @@ A streaming run takes a final checkpoint instead, and the command waits until th
 rows. Windows stay open, and the pipeline's next run resumes from that checkpoint.`,
 		Example: "  runink stop 1hkz3v0c8q2m4x7a\n  runink stop --drain 1hkz3v0c8q2m4x7a",
 		Args:    exactArgs(1, "one RUN"),
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			runs := v1.NewRunServiceClient(api)
-			r, err := runs.Get(c.Context(), &v1.GetRunRequest{Id: args[0]})
+		RunE: withAPI(func(c *clusterCmd) error {
+			runs := v1.NewRunServiceClient(c)
+			r, err := runs.Get(c.Context(), &v1.GetRunRequest{Id: c.args[0]})
 			switch {
 			case err != nil:
 			case drain && r.Stream == nil:
-				err = errs.E(errs.Invalid, c.CommandPath(), "run %s has no open windows", r.Id).WithField("--drain").WithHint("omit the flag")
+				err = badInput(c, "run %s has no open windows", r.Id).WithField("--drain").WithHint("omit the flag")
 			case r.Stream == nil || kill:
 				r, err = runs.Cancel(c.Context(), &v1.CancelRunRequest{Id: r.Id})
 			default:
-				r, err = v1.NewStreamServiceClient(api).Stop(c.Context(), &v1.StopStreamRequest{Id: r.Id, Drain: drain})
+				r, err = v1.NewStreamServiceClient(c).Stop(c.Context(), &v1.StopStreamRequest{Id: r.Id, Drain: drain})
 				if err == nil && !finalState(r.State) {
-					fmt.Fprintf(c.ErrOrStderr(), "taking a checkpoint; use `runink stop --kill %s` to stop without one\n", r.Id)
-					return watchRun(c, api, r.Id, false)
+					eprintf(c, "taking a checkpoint; use `runink stop --kill %s` to stop without one\n", r.Id)
+					return watchRun(c, c.Client, r.Id, false)
 				}
 			}
 			if err != nil {

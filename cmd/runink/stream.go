@@ -11,35 +11,26 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/units"
 )
 
 func newStreamCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "stream", Short: "List and delete the checkpoints of streaming pipelines",
 		Long:    `A stream is the sequence of checkpoints of one pipeline in one herd. "runink run" resumes from the latest.`,
 		Example: "  runink stream list",
-	}
-	addClientFlags(c)
-	c.AddCommand(newStreamListCmd(), newStreamDeleteCmd())
-	return c
+	}, newStreamListCmd(), newStreamDeleteCmd())
 }
 
 func newStreamListCmd() *cobra.Command {
-	var herd string
+	req := &v1.ListStreamsRequest{}
 	c := &cobra.Command{
 		Use: "list", Short: "List the pipelines that have checkpoints",
 		Example: "  runink stream list --herd analytics",
 		Args:    cobra.NoArgs,
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			all, err := v1.NewStreamServiceClient(api).List(c.Context(), &v1.ListStreamsRequest{Herd: herd})
-			if err != nil {
-				return err
-			}
-			return emit(c, all, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewStreamServiceClient, v1.StreamServiceClient.List, req,
+			func(w io.Writer, all *v1.ListStreamsResponse) {
 				row(w, "NAME", "HERD", "ID", "RUN", "LIVE", "CHECKPOINT", "TAKEN", "STATE", "ROLLBACK TO")
 				for _, s := range all.Streams {
 					live, rollbackTo := "no", ""
@@ -51,11 +42,10 @@ func newStreamListCmd() *cobra.Command {
 					}
 					row(w, s.Name, s.Herd, s.Status.Id, s.Run, live, s.Status.Checkpoint, formatTime(s.Status.Committed), units.Size(s.Status.StateBytes), rollbackTo)
 				}
-			})
-		}),
+			}),
 	}
 	addOutputFlag(c)
-	c.Flags().StringVar(&herd, "herd", "", "filter by herd")
+	addHerdFilter(c, &req.Herd)
 	return c
 }
 
@@ -67,14 +57,14 @@ func newStreamDeleteCmd() *cobra.Command {
 first drops its replication slot. If that run fails, the command prints a warning and the slot remains.`,
 		Example: "  runink stream delete busy-lots --herd analytics",
 		Args:    exactArgs(1, "one pipeline NAME"),
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			if err := releaseStream(c, api, herd, args[0]); err != nil {
+		RunE: withAPI(func(c *clusterCmd) error {
+			if err := releaseStream(c, herd, c.args[0]); err != nil {
 				return err
 			}
-			if _, err := v1.NewStreamServiceClient(api).Delete(c.Context(), &v1.DeleteStreamRequest{Herd: herd, Name: args[0]}); err != nil {
+			if err := invoke(c, v1.NewStreamServiceClient(c).Delete, &v1.DeleteStreamRequest{Herd: herd, Name: c.args[0]}); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "deleted the checkpoints of %s\n", args[0])
+			printf(c, "deleted the checkpoints of %s\n", c.args[0])
 			return nil
 		}),
 	}
@@ -87,20 +77,20 @@ const releaseTimeout = 2 * time.Minute
 
 // releaseStream drops the resources that external systems hold for a stream, such as replication slots. If they
 // cannot be dropped, it only prints a warning, because the external system may no longer exist.
-func releaseStream(c *cobra.Command, api *apiclient.Client, herd, name string) error {
-	release, err := v1.NewStreamServiceClient(api).Release(c.Context(), &v1.ReleaseStreamRequest{Herd: herd, Name: name})
+func releaseStream(c *clusterCmd, herd, name string) error {
+	release, err := v1.NewStreamServiceClient(c).Release(c.Context(), &v1.ReleaseStreamRequest{Herd: herd, Name: name})
 	warning := release.GetWarning()
 	switch {
 	case err != nil:
 		return err
 	case release.Run != "":
-		fmt.Fprintf(c.ErrOrStderr(), "run %s is dropping the replication slots of %s\n", release.Run, name)
+		eprintf(c, "run %s is dropping the replication slots of %s\n", release.Run, name)
 		ctx, cancel := context.WithTimeout(c.Context(), releaseTimeout)
 		defer cancel()
-		last, err := followRun(ctx, api, release.Run, func(*v1.Run) error { return nil })
+		last, err := followRun(ctx, c.Client, release.Run, func(*v1.Run) error { return nil })
 		if err != nil && ctx.Err() != nil && c.Context().Err() == nil {
-			if _, err = v1.NewRunServiceClient(api).Cancel(c.Context(), &v1.CancelRunRequest{Id: release.Run}); err == nil {
-				last, err = followRun(c.Context(), api, release.Run, func(*v1.Run) error { return nil })
+			if _, err = v1.NewRunServiceClient(c).Cancel(c.Context(), &v1.CancelRunRequest{Id: release.Run}); err == nil {
+				last, err = followRun(c.Context(), c.Client, release.Run, func(*v1.Run) error { return nil })
 			}
 		}
 		if err != nil {
@@ -111,7 +101,7 @@ func releaseStream(c *cobra.Command, api *apiclient.Client, herd, name string) e
 		}
 	}
 	if warning != "" {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: %s; if the pipeline has a replication slot, drop it manually, or the database server will keep retaining its log (see docs/connectors/cdc.md)\n", clibase.AppendEscaped(nil, []byte(warning), ""))
+		eprintf(c, "warning: %s; if the pipeline has a replication slot, drop it manually, or the database server will keep retaining its log (see docs/connectors/cdc.md)\n", sanitize(warning))
 	}
 	return nil
 }
@@ -149,16 +139,14 @@ func printStream(w io.Writer, s *v1.StreamStatus) {
 	}
 	fmt.Fprintf(w, "\n%s\n", streamSummary(s))
 	for _, f := range s.Findings {
-		fmt.Fprintf(w, "  %s\n", clibase.AppendEscaped(nil, []byte(f), ""))
+		fmt.Fprintf(w, "  %s\n", sanitize(f))
 	}
-	fmt.Fprintln(w)
-	row(w, "SOURCE", "LAG", "SPLITS", "SLOWEST", "ITS TIME")
+	nextTable(w, "SOURCE", "LAG", "SPLITS", "SLOWEST", "ITS TIME")
 	for _, x := range s.Sources {
 		row(w, x.Block, x.Lag, x.Splits, x.Slowest, eventTime(x.SlowestTime))
 	}
 	if len(s.Steps) > 0 {
-		fmt.Fprintln(w)
-		row(w, "STEP", "WATERMARK", "NEXT WINDOW ENDS", "KEYS", "STATE")
+		nextTable(w, "STEP", "WATERMARK", "NEXT WINDOW ENDS", "KEYS", "STATE")
 	}
 	for _, x := range s.Steps {
 		row(w, x.Block, eventTime(x.Watermark), eventTime(x.Due), x.Keys, units.Size(x.Bytes))

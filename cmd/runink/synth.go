@@ -143,12 +143,7 @@ func (f *synthFlags) contract(c *cobra.Command, arg string) ([]plan.Field, *plan
 	if err != nil {
 		return nil, nil, err
 	}
-	var names []string
-	for _, b := range p.Blocks {
-		if b.Kind == plan.KindSource {
-			names = append(names, b.Name)
-		}
-	}
+	names := sourceNames(p)
 	if f.source == "" && len(names) > 1 || f.source != "" && !slices.Contains(names, f.source) {
 		return nil, nil, badUsage(c, "--source must be one of: %s", strings.Join(names, ", "))
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/node/system"
@@ -24,36 +23,26 @@ import (
 
 func newSystemCmd() *cobra.Command {
 	put := newSystemPutCmd()
-	list := &cobra.Command{
+	list := withOutputFlag(&cobra.Command{
 		Use: "list", Short: "List systems and the number of nodes that have each", Args: cobra.NoArgs, Example: "  runink system list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			all, err := v1.NewSystemServiceClient(api).List(c.Context(), &v1.ListSystemsRequest{})
-			if err != nil {
-				return err
-			}
-			return emit(c, all, func(w io.Writer) {
+		RunE: replyPrinter(v1.NewSystemServiceClient, v1.SystemServiceClient.List, &v1.ListSystemsRequest{},
+			func(w io.Writer, all *v1.ListSystemsResponse) {
 				row(w, "NAME", "VERSION", "NEXT", "SIZE", "NODES", "HOOKS", "FROM")
 				for _, s := range all.Systems {
 					newest := cmp.Or(s.Next, s.Current)
 					row(w, s.Name, versionText(s.Current), versionText(s.Next), fmt.Sprint(newest.Size>>20, "Mi"),
 						fmt.Sprintf("%d/%d", s.NodesWithNewest, s.Nodes), newest.Hooks, newest.Source)
 				}
-			})
-		}),
-	}
+			}),
+	})
 	remove := &cobra.Command{
 		Use: "delete SYSTEM", Short: "Delete a system (running jobs continue)", Args: exactArgs(1, "SYSTEM"), Example: "  runink system delete debian",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewSystemServiceClient(api).Delete(c.Context(), &v1.DeleteSystemRequest{Name: args[0]})
-			return err
+		RunE: withAPI(func(c *clusterCmd) error {
+			return invoke(c, v1.NewSystemServiceClient(c).Delete, &v1.DeleteSystemRequest{Name: c.args[0]})
 		}),
 	}
 	addOutputFlag(put)
-	addOutputFlag(list)
-	c := &cobra.Command{Use: "system", Short: "Manage systems: the root file systems of batch jobs", Example: put.Example}
-	addClientFlags(c)
-	c.AddCommand(put, list, remove)
-	return c
+	return clientGroup(&cobra.Command{Use: "system", Short: "Manage systems: the root file systems of batch jobs", Example: put.Example}, put, list, remove)
 }
 
 func versionText(v *v1.SystemVersion) string {
@@ -73,7 +62,7 @@ in the partitions that use the system download it. A new version becomes current
 have it; running jobs keep their version. The command requires mksquashfs, and skopeo to pull from a
 registry.`,
 		Example: "  runink system put debian --from debian.tar\n  runink system put debian --from-host",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
+		RunE: withAPI(func(c *clusterCmd) (err error) {
 			if fromHost == (sourcePath != "") {
 				return badUsage(c, "specify either --from or --from-host")
 			}
@@ -82,7 +71,7 @@ registry.`,
 				return errs.E(errs.Exhausted, c.CommandPath(), "%w", err).WithHint("set TMPDIR to a directory with enough free space for the system")
 			}
 			defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-			s, err := putSystem(c, api, args[0], cmp.Or(sourcePath, "/"), keys, temp)
+			s, err := putSystem(c, c.args[0], cmp.Or(sourcePath, "/"), keys, temp)
 			if err != nil {
 				return err
 			}
@@ -101,12 +90,12 @@ registry.`,
 	return c
 }
 
-func putSystem(c *cobra.Command, api *apiclient.Client, name, sourcePath, keys, temp string) (*v1.System, error) {
+func putSystem(c *clusterCmd, name, sourcePath, keys, temp string) (*v1.System, error) {
 	key, err := loadSigningKey(keys)
 	if err != nil {
 		return nil, err
 	}
-	ctx, systems := c.Context(), v1.NewSystemServiceClient(api)
+	ctx, systems := c.Context(), v1.NewSystemServiceClient(c)
 	all, err := systems.List(ctx, &v1.ListSystemsRequest{})
 	if err != nil {
 		return nil, err
@@ -118,7 +107,7 @@ func putSystem(c *cobra.Command, api *apiclient.Client, name, sourcePath, keys, 
 	defer source.Close()
 	for _, s := range all.Systems {
 		if newest := cmp.Or(s.Next, s.Current); s.Name == name && newest.SourceDigest == source.Digest && (key == nil || signedBy(key, newest)) {
-			fmt.Fprintln(c.ErrOrStderr(), "the source has not changed")
+			eprintf(c, "the source has not changed\n")
 			return s, nil
 		}
 	}
@@ -127,12 +116,12 @@ func putSystem(c *cobra.Command, api *apiclient.Client, name, sourcePath, keys, 
 		return nil, err
 	}
 	if n := len(p.OmittedPaths); n > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "skipped %d files and directories that no job could read, such as /%s\n", n, strings.Join(p.OmittedPaths[:min(n, 3)], ", /"))
+		eprintf(c, "skipped %d files and directories that no job could read, such as /%s\n", n, strings.Join(p.OmittedPaths[:min(n, 3)], ", /"))
 	}
 	for feature, path := range mapsx.Sorted(p.Unsupported) {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: the system contains /%s, but Runink does not support %s; see docs/jobs/commands.md for alternatives\n", path, feature)
+		eprintf(c, "warning: the system contains /%s, but Runink does not support %s; see docs/jobs/commands.md for alternatives\n", path, feature)
 	}
-	digest, _, err := newUploader(api, system.Owner, c.ErrOrStderr()).file(ctx, name, p.File)
+	digest, _, err := newUploader(c.Client, system.Owner, c.ErrOrStderr()).file(ctx, name, p.File)
 	if err != nil {
 		return nil, err
 	}

@@ -10,40 +10,30 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
 )
 
 func newTableCmd() *cobra.Command {
-	c := &cobra.Command{
+	return clientGroup(&cobra.Command{
 		Use: "table", Short: "List, restore and drop tables, and define views",
 		Long: `A pipeline writes a table with @sink("table://NAME"). Other pipelines read it with @source("table://NAME"),
 and SQL reads it by name. Each write creates a version.`,
 		Example: "  runink table list",
-	}
-	addClientFlags(c)
-	c.AddCommand(newTableListCmd(), newTableGetCmd(), newTableHistoryCmd(), newTableRestoreCmd(), newTablePutCmd(), newTableDropCmd())
-	return c
+	}, newTableListCmd(), newTableGetCmd(), newTableHistoryCmd(), newTableRestoreCmd(), newTablePutCmd(), newTableDropCmd())
 }
 
 func newTableListCmd() *cobra.Command {
-	var herd string
+	req := &v1.ListTablesRequest{}
 	c := &cobra.Command{
 		Use: "list", Short: "List tables with their sizes", Args: cobra.NoArgs,
 		Example: "  runink table list",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-			resp, err := v1.NewTableServiceClient(api).List(c.Context(), &v1.ListTablesRequest{Herd: herd})
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) { printTables(w, resp.Tables...) })
-		}),
+		RunE: replyPrinter(v1.NewTableServiceClient, v1.TableServiceClient.List, req,
+			func(w io.Writer, resp *v1.ListTablesResponse) { printTables(w, resp.Tables...) }),
 	}
-	c.Flags().StringVar(&herd, "herd", "", "filter by herd")
-	addOutputFlag(c)
-	return c
+	addHerdFilter(c, &req.Herd)
+	return withOutputFlag(c)
 }
 
 func printTables(w io.Writer, tables ...*v1.ManagedTable) {
@@ -59,8 +49,8 @@ func printTables(w io.Writer, tables ...*v1.ManagedTable) {
 
 func newTableGetCmd() *cobra.Command {
 	var version int32
-	c := newTableActionCmd("get", "Show the columns of a table", func(c *cobra.Command, api *apiclient.Client, herd, name string) error {
-		t, err := v1.NewTableServiceClient(api).Get(c.Context(), &v1.GetTableRequest{Herd: herd, Name: name, Version: version})
+	c := newTableActionCmd("get", "Show the columns of a table", func(c *clusterCmd, herd, name string) error {
+		t, err := v1.NewTableServiceClient(c).Get(c.Context(), &v1.GetTableRequest{Herd: herd, Name: name, Version: version})
 		if err != nil {
 			return err
 		}
@@ -72,8 +62,7 @@ func newTableGetCmd() *cobra.Command {
 			if t.PartitionBy != "" {
 				fmt.Fprintf(w, "\npartitioned by %s in %s, on column %s\n", t.PartitionBy, cmp.Or(t.PartitionZone, "UTC"), t.PartitionColumn)
 			}
-			fmt.Fprintln(w)
-			row(w, "COLUMN", "TYPE", "PII")
+			nextTable(w, "COLUMN", "TYPE", "PII")
 			for _, column := range t.Columns {
 				row(w, column.Name, column.Type, column.Pii)
 			}
@@ -81,17 +70,12 @@ func newTableGetCmd() *cobra.Command {
 		})
 	})
 	c.Flags().Int32Var(&version, "version", 0, "version to show (default: the latest)")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newTableHistoryCmd() *cobra.Command {
-	c := newTableActionCmd("history", "List the versions of a table", func(c *cobra.Command, api *apiclient.Client, herd, name string) error {
-		resp, err := v1.NewTableServiceClient(api).History(c.Context(), &v1.TableHistoryRequest{Herd: herd, Name: name})
-		if err != nil {
-			return err
-		}
-		return emit(c, resp, func(w io.Writer) {
+	c := newTableActionCmd("history", "List the versions of a table", func(c *clusterCmd, herd, name string) error {
+		return emitReply(c, v1.NewTableServiceClient(c).History, &v1.TableHistoryRequest{Herd: herd, Name: name}, func(w io.Writer, resp *v1.TableHistoryResponse) {
 			row(w, "VERSION", "TIME", "OPERATION", "ROWS", "SIZE", "PIPELINE", "RUN", "BY")
 			for _, v := range resp.Versions {
 				operation := strings.TrimSpace(v.Operation + " " + v.Partition)
@@ -102,21 +86,18 @@ func newTableHistoryCmd() *cobra.Command {
 			}
 		})
 	})
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newTableRestoreCmd() *cobra.Command {
 	var version int32
-	c := newTableActionCmd("restore", "Give a table the rows of an earlier version", func(c *cobra.Command, api *apiclient.Client, herd, name string) error {
-		t, err := v1.NewTableServiceClient(api).Restore(c.Context(), &v1.RestoreTableRequest{Herd: herd, Name: name, Version: version})
+	c := newTableActionCmd("restore", "Give a table the rows of an earlier version", func(c *clusterCmd, herd, name string) error {
+		t, err := v1.NewTableServiceClient(c).Restore(c.Context(), &v1.RestoreTableRequest{Herd: herd, Name: name, Version: version})
 		if err != nil {
 			return err
 		}
 		t.Schema = nil
-		return emit(c, t, func(w io.Writer) {
-			fmt.Fprintf(w, "version %d of table %s has the %s of version %d\n", t.Version, t.Name, plural(int(t.Rows), "row"), version)
-		})
+		return emitf(c, t, "version %d of table %s has the %s of version %d\n", t.Version, t.Name, plural(int(t.Rows), "row"), version)
 	})
 	c.Example += " --version 1"
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
@@ -126,52 +107,50 @@ func newTableRestoreCmd() *cobra.Command {
 		return nil
 	}
 	c.Flags().Int32Var(&version, "version", 0, "version whose rows the table gets")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func newTableDropCmd() *cobra.Command {
-	return newTableActionCmd("drop", "Remove a table with all its versions", func(c *cobra.Command, api *apiclient.Client, herd, name string) error {
-		return changeTable(c, api, herd, name, nil, func() error {
-			_, err := v1.NewTableServiceClient(api).Drop(c.Context(), &v1.DropTableRequest{Herd: herd, Name: name})
-			return err
+	return newTableActionCmd("drop", "Remove a table with all its versions", func(c *clusterCmd, herd, name string) error {
+		return changeTable(c.Command, c.Client, herd, name, nil, func() error {
+			return invoke(c, v1.NewTableServiceClient(c).Drop, &v1.DropTableRequest{Herd: herd, Name: name})
 		})
 	})
 }
 
 // newTableActionCmd returns a command that applies action to one table.
-func newTableActionCmd(verb, short string, action func(c *cobra.Command, api *apiclient.Client, herd, name string) error) *cobra.Command {
+func newTableActionCmd(verb, short string, action func(c *clusterCmd, herd, name string) error) *cobra.Command {
 	var herd string
 	c := &cobra.Command{
 		Use: verb + " TABLE", Short: short, Args: exactArgs(1, "one TABLE"),
 		Example: "  runink table " + verb + " orders",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			name, err := parseTableArg(c, args[0])
+		RunE: withAPI(func(c *clusterCmd) error {
+			name, err := parseTableArg(c, c.args[0])
 			if err != nil {
 				return err
 			}
 			if herd == "" {
-				if herd, err = herdOfTable(c, v1.NewTableServiceClient(api), name); err != nil {
+				if herd, err = herdOfTable(c, v1.NewTableServiceClient(c), name); err != nil {
 					return err
 				}
 			}
-			return action(c, api, herd, name)
+			return action(c, herd, name)
 		}),
 	}
 	c.Flags().StringVar(&herd, "herd", "", "herd of the table, if several herds have one with this name")
 	return c
 }
 
-func parseTableArg(c *cobra.Command, arg string) (string, error) {
+func parseTableArg(c command, arg string) (string, error) {
 	name, err := plan.ParseTableName(strings.TrimPrefix(arg, plan.TableScheme))
 	if err != nil {
-		return "", errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("TABLE").WithHint(plan.TableNameHint)
+		return "", badInput(c, "%w", err).WithField("TABLE").WithHint(plan.TableNameHint)
 	}
 	return name, nil
 }
 
 // herdOfTable returns the only herd that has a table with this name.
-func herdOfTable(c *cobra.Command, cl v1.TableServiceClient, name string) (string, error) {
+func herdOfTable(c command, cl v1.TableServiceClient, name string) (string, error) {
 	resp, err := cl.List(c.Context(), &v1.ListTablesRequest{})
 	if err != nil {
 		return "", err
@@ -188,5 +167,5 @@ func herdOfTable(c *cobra.Command, cl v1.TableServiceClient, name string) (strin
 	case 1:
 		return herds[0], nil
 	}
-	return "", errs.E(errs.Invalid, c.CommandPath(), "herds %s each have a table %s", strings.Join(herds, ", "), name).WithField("--herd").WithHint("add --herd %s", herds[0])
+	return "", badInput(c, "herds %s each have a table %s", strings.Join(herds, ", "), name).WithField("--herd").WithHint("add --herd %s", herds[0])
 }

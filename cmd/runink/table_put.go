@@ -77,7 +77,7 @@ func (f *tablePutFlags) put(c *cobra.Command, arg string) error {
 		err = putDefinition(c, f.herd, name, d, schema)
 	}
 	if err == nil {
-		fmt.Fprintf(c.OutOrStdout(), "%s %s has %s\n", d.Kind(), name, plural(len(schema.Fields), "column"))
+		printf(c, "%s %s has %s\n", d.Kind(), name, plural(len(schema.Fields), "column"))
 	}
 	return err
 }
@@ -112,7 +112,7 @@ func (f *tablePutFlags) definition(c *cobra.Command) (_ *table.Definition, err e
 	if f.view != "" {
 		text, err := os.ReadFile(f.view)
 		if err != nil {
-			return nil, errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithField("--view").WithHint("specify a file that contains one query")
+			return nil, badInput(c, "%w", err).WithField("--view").WithHint("specify a file that contains one query")
 		}
 		d.Query = lang.DecodeText(text)
 	}
@@ -137,8 +137,7 @@ func putDefinition(c *cobra.Command, herd, name string, d *table.Definition, sch
 	}
 	defer api.Close()
 	return changeTable(c, api, herd, name, &table.Info{Schema: schema, Definition: d}, func() error {
-		_, err := v1.NewTableServiceClient(api).Put(c.Context(), req)
-		return err
+		return invoke(c, v1.NewTableServiceClient(api).Put, req)
 	})
 }
 

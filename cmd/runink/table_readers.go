@@ -1,14 +1,12 @@
 package main
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/clibase"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/data/table"
 	"github.com/runink/runink/pipeline/compile"
@@ -29,10 +27,10 @@ func changeTable(c *cobra.Command, api *apiclient.Client, herd, name string, aft
 		return err
 	}
 	for _, view := range broken {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: this %s\n", clibase.AppendEscaped(nil, []byte(describeBreak(view)), ""))
+		eprintf(c, "warning: this %s\n", sanitize(describeBreak(view)))
 	}
 	if after != nil {
-		fmt.Fprintf(c.ErrOrStderr(), "note: deployed pipelines that read %s stop until you apply or add them again\n", name)
+		eprintf(c, "note: deployed pipelines that read %s stop until you apply or add them again\n", name)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -62,10 +61,7 @@ The exit status is 1 if an example or test case fails.`,
   runink test . --record`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			form, err := c.Flags().GetString("output")
-			if err != nil {
-				return err
-			}
+			form := outputForm(c)
 			results := []exampleResult{}
 			for _, path := range args {
 				more, err := testPath(c, path, &f)
@@ -116,19 +112,19 @@ func reportExamples(c *cobra.Command, results []exampleResult, show bool) error 
 		}
 		failed[kind]++
 		if show && r.Case != "" {
-			fmt.Fprintln(c.OutOrStdout(), r.Err)
+			printLine(c, r.Err)
 		} else if show {
 			at := r.Pos
 			at.File = filepath.Join(filepath.Dir(r.Path), at.File)
-			fmt.Fprintf(c.OutOrStdout(), "%s: %s: %s\n", lang.FormatPos(at), r.Block, r.Err)
+			printf(c, "%s: %s: %s\n", lang.FormatPos(at), r.Block, r.Err)
 		}
 	}
 	if show && len(results) == 0 {
-		fmt.Fprintln(c.OutOrStdout(), "no examples")
+		printf(c, "no examples\n")
 	}
 	for _, kind := range []string{"example", "case"} {
 		if show && passed[kind]+failed[kind] > 0 {
-			fmt.Fprintf(c.OutOrStdout(), "%s passed, %d failed\n", plural(passed[kind], kind), failed[kind])
+			printf(c, "%s passed, %d failed\n", plural(passed[kind], kind), failed[kind])
 		}
 	}
 	if len(failed) > 0 {

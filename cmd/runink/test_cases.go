@@ -61,7 +61,7 @@ func testCase(c *cobra.Command, file, dir string, p *plan.Plan, tc *golden.Case,
 	}
 	changed, err := tc.Update(p, out)
 	for _, name := range changed {
-		fmt.Fprintln(c.ErrOrStderr(), "updated", name)
+		eprintLine(c, "updated", name)
 	}
 	return "", err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 func topSections() []string {
@@ -44,23 +45,23 @@ printed only once if the output is piped, with --once, or with -o json or yaml.`
 				}
 			}
 			if interval < 100*time.Millisecond {
-				return errs.E(errs.Invalid, c.CommandPath(), "%s is too short", interval).WithField("--every").WithHint("specify at least 100ms")
+				return badInput(c, "%s is too short", interval).WithField("--every").WithHint("specify at least 100ms")
 			}
 			if t.limit < 1 || t.limit > 500 {
-				return errs.E(errs.Invalid, c.CommandPath(), "%d is out of range", t.limit).WithField("--limit").WithHint("specify a number from 1 to 500")
+				return badInput(c, "%d is out of range", t.limit).WithField("--limit").WithHint("specify a number from 1 to 500")
 			}
 			return nil
 		},
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			t.api = api
-			if err := t.selectSections(c.Context(), args); err != nil {
+		RunE: withAPI(func(c *clusterCmd) error {
+			t.api = c.Client
+			if err := t.selectSections(c.Context(), c.args); err != nil {
 				return err
 			}
 			view, err := t.read(c.Context())
 			if err != nil {
 				return err
 			}
-			if once || !clibase.IsTerminal(c.OutOrStdout()) || c.Flag("output").Value.String() != "table" {
+			if once || !clibase.IsTerminal(c.OutOrStdout()) || outputForm(c) != "table" {
 				return emitJSON(c, view.data, func(w io.Writer) { view.print(w, 0) })
 			}
 			return t.refresh(c.Context(), c.OutOrStdout(), view, interval)
@@ -190,9 +191,5 @@ func (o apiObject) MarshalJSON() ([]byte, error) {
 }
 
 func apiObjects[M proto.Message](list []M) []json.Marshaler {
-	out := make([]json.Marshaler, len(list))
-	for i, m := range list {
-		out[i] = apiObject{m}
-	}
-	return out
+	return slicesx.Map(list, func(m M) json.Marshaler { return apiObject{m} })
 }

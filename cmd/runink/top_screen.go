@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -40,7 +39,7 @@ func (t *top) refresh(ctx context.Context, w io.Writer, view *topView, interval 
 		}
 		lines = append(lines, "As of "+view.at.Format(time.TimeOnly)+". "+status)
 		for i, line := range lines {
-			text := []rune(string(clibase.AppendEscaped(nil, []byte(line), "")))
+			text := []rune(sanitize(line))
 			if len(text) > width {
 				text = append(text[:width-1], '…')
 			}
@@ -84,7 +83,7 @@ func windowSize(w io.Writer) (width, height int) {
 func (v *topView) fit(height int) ([]string, error) {
 	for rows := height; ; rows-- {
 		var b strings.Builder
-		w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
+		w := newTableWriter(&b)
 		v.print(w, rows)
 		if err := w.Flush(); err != nil {
 			return nil, err

@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -24,7 +22,7 @@ anyone who has the printed address can act with your permissions.
 Control nodes also serve the web UI directly, at https://HOST:7460/ui/.`,
 		Example: "  runink ui\n  runink ui --listen 127.0.0.1:8080",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, name, ctx, err := loadContext(c)
+			cc, err := loadContext(c)
 			if err != nil {
 				return err
 			}
@@ -36,12 +34,12 @@ Control nodes also serve the web UI directly, at https://HOST:7460/ui/.`,
 				l.Close()
 				return errs.E(errs.Invalid, "ui", "%s is not a loopback address, so other users could act as you", l.Addr()).WithField("--listen").WithHint("use an address such as 127.0.0.1:8080; other users can open https://HOST:7460/ui/")
 			}
-			p, err := newUIProxy(c, cfg, name, ctx, l)
+			p, err := newUIProxy(cc, l)
 			if err != nil {
 				l.Close()
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "The web UI is available at this address until you press Ctrl-C:\n\n  %s\n\n", p.address())
+			printf(c, "The web UI is available at this address until you press Ctrl-C:\n\n  %s\n\n", p.address())
 			openBrowser(p.address())
 			return p.serve(c.Context())
 		},
@@ -53,14 +51,14 @@ Control nodes also serve the web UI directly, at https://HOST:7460/ui/.`,
 
 // uiToken returns a function that supplies the context user's token for requests to the web UI. The caller must call
 // release when the token is no longer needed.
-func uiToken(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context) (token func() (string, error), release func(), err error) {
-	if key := apiKeyOf(ctx); key != "" {
+func (cc *clientContext) uiToken() (token func() (string, error), release func(), err error) {
+	if key := apiKeyOf(cc.Context); key != "" {
 		return func() (string, error) { return key, nil }, func() {}, nil
 	}
-	if ctx.Session != nil {
-		s := ctx.Session
+	if cc.Session != nil {
+		s := cc.Session
 		return func() (string, error) {
-			renewed, err := renewSession(cmd, cfg, name, ctx, s)
+			renewed, err := cc.renewSession(s)
 			if err != nil {
 				return "", err
 			}
@@ -68,26 +66,26 @@ func uiToken(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *cli
 			return s.Token, nil
 		}, func() {}, nil
 	}
-	api, err := dialContext(cmd, cfg, name, ctx)
+	api, err := cc.dial()
 	if err != nil {
 		return nil, nil, err
 	}
-	s, err := v1.NewLoginServiceClient(api).Open(cmd.Context(), &v1.OpenSessionRequest{Client: clientName()})
+	s, err := v1.NewLoginServiceClient(api).Open(cc.cmd.Context(), &v1.OpenSessionRequest{Client: clientName()})
 	if err != nil {
 		api.Close()
 		return nil, nil, err
 	}
 	return func() (string, error) { return s.GetToken(), nil }, func() {
 		defer api.Close()
-		endSession(cmd, api, s.GetId())
+		endSession(cc.cmd, api, s.GetId())
 	}, nil
 }
 
 // endSession revokes a session that is no longer needed. If that fails, the session expires after a few hours.
-func endSession(cmd *cobra.Command, api *apiclient.Client, id string) {
+func endSession(cmd command, api *apiclient.Client, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), 5*time.Second)
 	defer cancel()
 	if _, err := v1.NewLoginServiceClient(api).RevokeSession(ctx, &v1.RevokeSessionRequest{Id: id}); err != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "cannot end the web UI session, which remains valid until it expires: %v\n", err)
+		eprintf(cmd, "cannot end the web UI session, which remains valid until it expires: %v\n", err)
 	}
 }

@@ -14,9 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spf13/cobra"
-
-	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/trust/pki"
 )
@@ -39,21 +36,21 @@ type uiProxy struct {
 
 const proxyCookie = "runink-ui"
 
-func newUIProxy(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *clientconfig.Context, l net.Listener) (*uiProxy, error) {
-	addrs, err := addressesOf(cmd, ctx)
+func newUIProxy(cc *clientContext, l net.Listener) (*uiProxy, error) {
+	addrs, err := addressesOf(cc.cmd, cc.Context)
 	if err != nil {
 		return nil, err
 	}
-	if addrs, err = withLearned(controlNodeStore(cmd, cfg, name, ctx), addrs); err != nil {
+	if addrs, err = withLearned(cc.controlNodeStore(), addrs); err != nil {
 		return nil, err
 	}
-	opts, err := tlsOptions(cfg, name, ctx)
+	opts, err := cc.tlsOptions()
 	if err != nil {
 		return nil, err
 	}
 	opts.NextProtos = []string{"http/1.1"}
 	p := &uiProxy{listener: l, secret: rand.Text()}
-	if p.token, p.releaseToken, err = uiToken(cmd, cfg, name, ctx); err != nil {
+	if p.token, p.releaseToken, err = cc.uiToken(); err != nil {
 		return nil, err
 	}
 	p.forward = &httputil.ReverseProxy{
@@ -63,7 +60,7 @@ func newUIProxy(cmd *cobra.Command, cfg *clientconfig.Config, name string, ctx *
 			TLSClientConfig: pki.ClientTLS(opts), TLSHandshakeTimeout: 10 * time.Second, MaxIdleConnsPerHost: 8,
 			DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) { return dialFirst(ctx, network, addrs) },
 		},
-		ErrorLog: log.New(cmd.ErrOrStderr(), "", 0),
+		ErrorLog: log.New(cc.cmd.ErrOrStderr(), "", 0),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			if r.Context().Err() == nil {
 				http.Error(w, "No control node is responding: "+sanitize(err.Error())+"\nTry again in a moment.", http.StatusBadGateway)

@@ -28,17 +28,17 @@ specifies one herd for all of them. Users keep their other herds, logins, shares
 has left a group loses that group's herd, and is deleted when no herds remain. With SSSD, users are
 removed only if sssctl confirms that the directory is online.`,
 		Example: "  runink user sync --groups analytics\n  runink user sync --groups staff,students --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+		RunE: withAPI(func(c *clusterCmd) error {
 			if len(sync.Groups) == 0 {
 				return badUsage(c, "--groups is required")
 			}
-			recorded, err := v1.NewSiteServiceClient(api).Get(c.Context(), &v1.GetSiteRequest{})
+			recorded, err := v1.NewSiteServiceClient(c).Get(c.Context(), &v1.GetSiteRequest{})
 			if err != nil {
 				return err
 			}
 			changes, err := sync.Plan(c.Context(), recorded)
 			if err == nil && !dryRun {
-				err = applyUserChanges(c.Context(), api, changes)
+				err = applyUserChanges(c.Context(), c.Client, changes)
 			}
 			if err != nil {
 				return err
@@ -52,8 +52,7 @@ removed only if sssctl confirms that the directory is online.`,
 	f.StringVar(&sync.Herd, "herd", "", "`HERD` for all members (default: the herd of each group)")
 	f.BoolVar(&sync.TrustAbsence, "directory-is-online", false, "remove users who seem to have left, even if that cannot be confirmed")
 	f.BoolVar(&dryRun, "dry-run", false, "print the changes without applying them")
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 func applyUserChanges(ctx context.Context, api *apiclient.Client, changes *getent.Changes) error {

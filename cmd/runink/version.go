@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -11,7 +10,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/nodecfg"
@@ -110,12 +108,12 @@ func fetchClusterVersions(c *cobra.Command) (*clusterVersions, error) {
 		return nil, nil
 	}
 	var out *clusterVersions
-	err = withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
-		st, err := v1.NewClusterServiceClient(api).Status(c.Context(), &v1.ClusterStatusRequest{})
+	err = withAPI(func(c *clusterCmd) error {
+		st, err := v1.NewClusterServiceClient(c).Status(c.Context(), &v1.ClusterStatusRequest{})
 		if err != nil {
 			return err
 		}
-		list, err := v1.NewNodeServiceClient(api).List(c.Context(), &v1.ListNodesRequest{})
+		list, err := v1.NewNodeServiceClient(c).List(c.Context(), &v1.ListNodesRequest{})
 		if err != nil {
 			return err
 		}
@@ -136,9 +134,7 @@ func (v *versions) print(w io.Writer) {
 	row(w, "go", v.Go)
 	row(w, "system", v.System)
 	row(w, "program", v.Program)
-	if v.Image != "" {
-		row(w, "image", v.Image)
-	}
+	optionalRow(w, "image", v.Image)
 	if v.Commit != nil {
 		row(w, "commit", v.Commit.Format(time.RFC3339))
 	}
@@ -147,11 +143,8 @@ func (v *versions) print(w io.Writer) {
 	}
 	row(w, "cluster", v.Cluster.Name)
 	row(w, "server", v.Cluster.Server.Version+" on "+v.Cluster.Server.Node+", "+v.Cluster.Server.Go)
-	if v.Cluster.Server.Image != "" {
-		row(w, "server image", v.Cluster.Server.Image)
-	}
-	fmt.Fprintln(w)
-	row(w, "NODE", "ROLE", "STATE", "VERSION", "IMAGE")
+	optionalRow(w, "server image", v.Cluster.Server.Image)
+	nextTable(w, "NODE", "ROLE", "STATE", "VERSION", "IMAGE")
 	for _, n := range v.Cluster.Nodes {
 		row(w, n.Node, n.Role, n.State, n.Version, n.Image)
 	}

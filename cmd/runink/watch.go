@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,21 +29,17 @@ if the run does not succeed. If the output is not a terminal, each change is pri
 as one JSON object per line.`,
 		Example: "  runink watch 1hkz3v0c8q2m4x7a",
 		Args:    exactArgs(1, "one RUN"),
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			return watchRun(c, api, args[0], false)
+		RunE: withAPI(func(c *clusterCmd) error {
+			return watchRun(c, c.Client, c.args[0], false)
 		}),
 	}
 	addClientFlags(c)
-	addOutputFlag(c)
-	return c
+	return withOutputFlag(c)
 }
 
 // watchRun displays a run until it finishes. If isBrief is set, a run that succeeds leaves only a few lines.
-func watchRun(c *cobra.Command, api *apiclient.Client, id string, isBrief bool) error {
-	form, err := c.Flags().GetString("output")
-	if err != nil {
-		return err
-	}
+func watchRun(c command, api *apiclient.Client, id string, isBrief bool) error {
+	form := outputForm(c)
 	show := (&runChangePrinter{w: c.OutOrStdout(), isBrief: isBrief}).show
 	switch {
 	case form != "table":
@@ -110,7 +105,7 @@ type runScreen struct {
 
 func (s *runScreen) show(r *v1.Run) error {
 	var b bytes.Buffer
-	t := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
+	t := newTableWriter(&b)
 	printRunOrSummary(t, abridge(r), s.isBrief)
 	if err := t.Flush(); err != nil {
 		return err
@@ -144,7 +139,7 @@ func abridge(r *v1.Run) *v1.Run {
 
 // stageLine describes a stage's progress in steps of a tenth, so that the line rarely changes.
 func stageLine(s *v1.Stage) string {
-	line := fmt.Sprintf("  stage %d (%s): ", s.Number, clibase.AppendEscaped(nil, []byte(s.Name), ""))
+	line := fmt.Sprintf("  stage %d (%s): ", s.Number, sanitize(s.Name))
 	if tasks := plural(int(s.Tasks), "task"); s.EndMillis > 0 {
 		line += tasks + " done, " + overview.StageTime(s)
 	} else {
@@ -174,7 +169,7 @@ func (s *runChangePrinter) show(r *v1.Run) error {
 	order := []string{""}
 	if r.Scaling.GetMemory() > 0 { // Keys that contain a slash are not the name of a slice.
 		size := &v1.RunScaling{InputBytes: r.Scaling.InputBytes, Memory: r.Scaling.Memory, SingleReason: r.Scaling.SingleReason, CostlyStep: r.Scaling.CostlyStep}
-		lines["/size"], order = "  "+string(clibase.AppendEscaped(nil, []byte(overview.Scaling(size)), "")), append(order, "/size")
+		lines["/size"], order = "  "+sanitize(overview.Scaling(size)), append(order, "/size")
 	}
 	for _, reg := range r.Regions {
 		for _, sl := range reg.Slices {
@@ -214,7 +209,7 @@ func (s *runChangePrinter) show(r *v1.Run) error {
 		return err
 	}
 	fmt.Fprintln(s.w)
-	t := tabwriter.NewWriter(s.w, 0, 8, 2, ' ', 0)
+	t := newTableWriter(s.w)
 	printRunOrSummary(t, r, s.isBrief)
 	return t.Flush()
 }

@@ -31,7 +31,7 @@ Submit batch jobs with the Slurm commands, such as sbatch, or with "runink run -
 }
 
 // BadUsage returns an error about the arguments of c, with a hint at its help.
-func BadUsage(c *cobra.Command, format string, args ...any) *errs.Error {
+func BadUsage(c interface{ CommandPath() string }, format string, args ...any) *errs.Error {
 	return errs.E(errs.Invalid, c.CommandPath(), format, args...).WithHint("see `%s --help`", c.CommandPath())
 }
 
