@@ -3,7 +3,6 @@ package iceberg
 import (
 	"cmp"
 	"context"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/apache/iceberg-go"
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -92,9 +92,9 @@ func (t *table) planCompaction(ctx context.Context, admit func(*liveFile) bool) 
 		return nil
 	})
 	bySequence := func(a, b *liveFile) int { return cmp.Compare(a.entry.SequenceNum(), b.entry.SequenceNum()) }
-	for _, key := range slices.Sorted(maps.Keys(small)) {
-		idle := t.LastSequenceNumber-slices.MaxFunc(small[key], bySequence).entry.SequenceNum() >= idleCommits
-		if files := withoutDominant(small[key]); len(files) >= compactCount || idle && len(files) >= 2 {
+	for _, candidates := range mapsx.Sorted(small) {
+		idle := t.LastSequenceNumber-slices.MaxFunc(candidates, bySequence).entry.SequenceNum() >= idleCommits
+		if files := withoutDominant(candidates); len(files) >= compactCount || idle && len(files) >= 2 {
 			slices.SortStableFunc(files, bySequence)
 			groups = append(groups, files)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/lake"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -83,8 +84,8 @@ func parseOptions(e connector.Endpoint) (o options, err error) {
 		optionMode: {modeAppend, modeReplace, modeOverwrite, modeUpsert}, optionFormatVersion: {"2", "3"}, optionResetMissing: {"true", "false"},
 		optionIgnoreDeletes: {"true", "false"}, optionEvolve: {"true", "false"}, optionCompact: {"true", "false"},
 	}
-	for _, name := range slices.Sorted(maps.Keys(e.Options)) {
-		switch value := e.Options[name]; {
+	for name, value := range mapsx.Sorted(e.Options) {
+		switch {
 		case lake.IsOption(name):
 		case !slices.Contains(known, name):
 			return o, connector.InvalidField(name, "the supported options are "+strings.Join(known, ", ")+", "+lake.OptionNames, "iceberg:// has no option %s", name)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -55,7 +56,7 @@ func (in input) rows() int64 {
 
 // without returns some of the files. Their rows keep their positions.
 func (in input) without(omit func(inputFile) bool) input {
-	return slices.DeleteFunc(slices.Clone(in), omit)
+	return slicesx.Without(in, omit)
 }
 
 func textField(name string) field { return field{Name: name, Type: dataType{kind: "string"}} }

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -121,9 +122,7 @@ func (g *sourceGroup) extendCuts(ctx context.Context, tails []*partitionTail, hi
 
 func (p *producerWatch) addToCuts(id int64) {
 	for t, end := range p.ends {
-		if t.table.cut.ahead == nil {
-			t.table.cut.ahead = map[int64]int64{}
-		}
+		mapsx.Init(&t.table.cut.ahead)
 		t.table.cut.ahead[id] = end
 	}
 }

@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/runink/runink/connectors/kafka/debezium"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -52,8 +51,8 @@ func (t *tablePartition) suffix() string {
 		return ""
 	}
 	parts := []string{fmt.Sprintf("%s%d,%t,%d,%d", tableMarker, t.currentAt, t.incomplete, t.keySchema, t.ledgerOffset)}
-	for _, producer := range slices.Sorted(maps.Keys(t.ahead)) {
-		parts = append(parts, fmt.Sprintf("%d=%d", producer, t.ahead[producer]))
+	for producer, offset := range mapsx.Sorted(t.ahead) {
+		parts = append(parts, fmt.Sprintf("%d=%d", producer, offset))
 	}
 	return strings.Join(parts, " ")
 }

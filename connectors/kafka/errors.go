@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/trust"
 )
@@ -53,15 +54,15 @@ func explain(ctx context.Context, err error, format string, args ...any) error {
 // hintFor returns the hint for a broker error, and whether the error will persist until a user intervenes.
 func hintFor(e *kerr.Error) (hint string, permanent bool) {
 	switch {
-	case errors.Is(e, kerr.UnknownTopicOrPartition), errors.Is(e, kerr.UnknownTopicID), errors.Is(e, kerr.InvalidTopicException):
+	case errs.IsAny(e, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InvalidTopicException):
 		return "check the topic name, or create the topic", true
 	case errors.Is(e, kerr.SaslAuthenticationFailed):
 		return `check the user name and password, which come from @secret("PATH", as="auth")`, true
-	case errors.Is(e, kerr.UnsupportedSaslMechanism), errors.Is(e, kerr.IllegalSaslState):
+	case errs.IsAny(e, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState):
 		return "set sasl= to plain, scram-sha-256 or scram-sha-512, whichever the broker uses", true
-	case errors.Is(e, kerr.TopicAuthorizationFailed), errors.Is(e, kerr.GroupAuthorizationFailed), errors.Is(e, kerr.TransactionalIDAuthorizationFailed):
+	case errs.IsAny(e, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed):
 		return "grant the user access to the topic and, for a sink, to groups and transactional IDs that start with " + idPrefix, true
-	case errors.Is(e, kerr.MessageTooLarge), errors.Is(e, kerr.RecordListTooLarge):
+	case errs.IsAny(e, kerr.MessageTooLarge, kerr.RecordListTooLarge):
 		return "filter out rows larger than 1 MB before the sink, and check that the topic's max.message.bytes has its default value", true
 	case errors.Is(e, kerr.InvalidTransactionTimeout):
 		return "set transaction.max.timeout.ms on the brokers to its default of 15 minutes", true

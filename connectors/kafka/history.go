@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -71,8 +70,8 @@ func (s *session) verifyEpochs(ctx context.Context, topic *kadm.TopicDetail, las
 }
 
 func checkEpochEnds(ends map[int32]kadm.OffsetForLeaderEpoch, lastRead map[int32]messageStamp) error {
-	for _, partition := range slices.Sorted(maps.Keys(ends)) {
-		switch end := ends[partition]; {
+	for partition, end := range mapsx.Sorted(ends) {
+		switch {
 		case end.Err != nil:
 			return fmt.Errorf("partition %d: %w", partition, end.Err)
 		case end.EndOffset >= 0 && end.EndOffset <= lastRead[partition].Offset:

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/runink/runink/connectors/kafka/protobuf"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/trust"
 )
@@ -123,9 +124,7 @@ func (r *registry) references(ctx context.Context, s sr.Schema) ([]string, error
 			return nil, err
 		}
 		for _, text := range append(nested, found.Schema.Schema) {
-			if !slices.Contains(out, text) {
-				out = append(out, text)
-			}
+			out = slicesx.AppendNew(out, text)
 		}
 	}
 	return out, nil

@@ -6,12 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -96,8 +95,8 @@ func (p *parsedEndpoint) checkOffsetsInRange(ctx context.Context, c *kadm.Client
 	if bounds.end, err = requireAllPartitions(c.ListEndOffsets(ctx, p.topic)); err != nil {
 		return err
 	}
-	for _, partition := range slices.Sorted(maps.Keys(offsets)) {
-		offset, start, end := offsets[partition], bounds.start[p.topic][partition].Offset, bounds.end[p.topic][partition].Offset
+	for partition, offset := range mapsx.Sorted(offsets) {
+		start, end := bounds.start[p.topic][partition].Offset, bounds.end[p.topic][partition].Offset
 		switch {
 		case offset < start:
 			return connector.Invalid(rereadHint, "the broker deleted messages %d to %d of partition %d before any run read them", offset, start-1, partition)

@@ -3,12 +3,12 @@ package kafka
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -119,8 +119,8 @@ func (p *parsedEndpoint) offsetRanges(ctx context.Context, c *kadm.Client) ([]of
 		return nil, err
 	}
 	var out []offsetRange
-	for _, partition := range slices.Sorted(maps.Keys(to)) {
-		out = append(out, offsetRange{partition, from[partition], to[partition], topicID(topic)})
+	for partition, end := range mapsx.Sorted(to) {
+		out = append(out, offsetRange{partition, from[partition], end, topicID(topic)})
 	}
 	return out, nil
 }

@@ -2,9 +2,9 @@ package kafka
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types/rawjson"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -44,7 +44,7 @@ func (p *parsedEndpoint) parseSinkOptions(e connector.Endpoint) error {
 
 // storedColumns returns the columns that the messages contain. u may be nil.
 func (u *upsert) storedColumns(all []connector.Column) []connector.Column {
-	return slices.DeleteFunc(slices.Clone(all), func(c connector.Column) bool { return u != nil && c.Name == u.operation.column })
+	return slicesx.Without(all, func(c connector.Column) bool { return u != nil && c.Name == u.operation.column })
 }
 
 var errOperation = connector.Invalid("derive the column that operation= names, or send such rows to a @dlq", "the operation is not insert, update or delete")

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -104,7 +105,7 @@ func (c *capture) wants(name string) bool {
 	if slices.Contains(c.Wanted, name) {
 		return true
 	}
-	return plan.MatchesColumn(name, slices.DeleteFunc(slices.Clone(c.Wanted), func(wanted string) bool { return c.table.attribute(wanted) != nil }))
+	return plan.MatchesColumn(name, slicesx.Without(c.Wanted, func(wanted string) bool { return c.table.attribute(wanted) != nil }))
 }
 
 // describe chooses the columns to send. Unlike inspectCDCTable, it waits for a running ALTER TABLE.

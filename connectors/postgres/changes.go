@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -90,7 +91,7 @@ func (b *binding) queueRow(kind pglogrepl.MessageType, tuples []byte) error {
 
 // queueTruncate queues the truncation of some leaves.
 func (c *capture) queueTruncate(oids []uint32) error {
-	oids = slices.DeleteFunc(slices.Clone(oids), func(oid uint32) bool { return c.state.Leaves[oid] == nil || !c.state.Leaves[oid].started() })
+	oids = slicesx.Without(oids, func(oid uint32) bool { return c.state.Leaves[oid] == nil || !c.state.Leaves[oid].started() })
 	switch {
 	case len(oids) == 0:
 	case !c.canReload():

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // quote quotes an SQL identifier, which may have several parts.
@@ -64,10 +66,7 @@ func columnsOf(ctx context.Context, c *pgx.Conn, from string) ([]sourceColumn, e
 
 // selectList formats columns as a SELECT list.
 func selectList(columns []sourceColumn) string {
-	out := make([]string, len(columns))
-	for i, x := range columns {
-		out[i] = x.expr + " AS " + quote(x.name)
-	}
+	out := slicesx.Map(columns, func(x sourceColumn) string { return x.expr + " AS " + quote(x.name) })
 	return strings.Join(out, ", ")
 }
 

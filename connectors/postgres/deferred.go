@@ -3,6 +3,8 @@ package postgres
 import (
 	"fmt"
 	"os"
+
+	"github.com/runink/runink/internal/mapsx"
 )
 
 // maxPostponed is the memory limit, in bytes, for the postponed inserts of one transaction.
@@ -27,9 +29,7 @@ func (c *capture) insert(object []byte) {
 		c.writeRow(opInsert, nil, object)
 		return
 	}
-	if p.indexes == nil {
-		p.indexes = map[postponedRow][]int{}
-	}
+	mapsx.Init(&p.indexes)
 	row := postponedRow{c.changes.Partition, string(object)}
 	p.indexes[row], p.rows = append(p.indexes[row], len(p.rows)), append(p.rows, row)
 	const rowOverhead = 128

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -67,7 +68,7 @@ func (l *linkedWrites) write(ctx context.Context) error {
 }
 
 func dependsOnRows(err error) bool {
-	return isRowError(err) || errors.Is(err, errEarlyEndOfData) || errors.Is(err, errSameTable)
+	return isRowError(err) || errs.IsAny(err, errEarlyEndOfData, errSameTable)
 }
 
 func (l *linkedWrites) explain(err error) error {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -33,10 +34,7 @@ func (w *tableWrite) newLoader(ctx context.Context, deletable string) (*loader, 
 }
 
 func (l *loader) copySQL() string {
-	names := make([]string, len(l.columns))
-	for i, x := range l.columns {
-		names[i] = quote(x.name)
-	}
+	names := slicesx.Map(l.columns, func(x sinkColumn) string { return quote(x.name) })
 	return "COPY " + l.target + " (" + strings.Join(names, ", ") + ") FROM STDIN WITH (FORMAT csv, HEADER, ENCODING 'UTF8')"
 }
 

@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // nullsAreEqual is an SQL condition that is true if the pg_index row i has NULLS NOT DISTINCT. Servers before
@@ -24,10 +26,7 @@ func nullableKeys(endpoint *parsedEndpoint, columns []sinkColumn) (names []strin
 
 // hasNullKey returns a condition that holds for a staged row with a null in its key, or "" if no key is nullable.
 func (m merge) hasNullKey() string {
-	var isNull []string
-	for _, name := range nullableKeys(&m.endpoint, m.columns) {
-		isNull = append(isNull, "runink_staged."+quote(name)+" IS NULL")
-	}
+	isNull := slicesx.Map(nullableKeys(&m.endpoint, m.columns), func(name string) string { return "runink_staged." + quote(name) + " IS NULL" })
 	if len(isNull) == 0 {
 		return ""
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -166,9 +167,6 @@ func explainWrites(err error, writes []*tableWrite) error {
 	if len(writes) == 1 {
 		return writes[0].explain(err)
 	}
-	var names []string
-	for _, w := range writes {
-		names = append(names, w.endpoint.Table)
-	}
+	names := slicesx.Map(writes, func(w *tableWrite) string { return w.endpoint.Table })
 	return explain(err, "write tables %s", strings.Join(names, ", "))
 }

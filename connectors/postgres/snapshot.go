@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -98,7 +99,7 @@ func (f *cdcReader) createSlot(ctx context.Context, replication *pgconn.PgConn, 
 }
 
 func (c *capture) pendingLeaves() []*leaf {
-	return slices.DeleteFunc(slices.Clone(c.table.leaves), func(l *leaf) bool { return !c.state.Leaves[l.oid].Pending })
+	return slicesx.Without(c.table.leaves, func(l *leaf) bool { return !c.state.Leaves[l.oid].Pending })
 }
 
 // lock keeps a leaf from being altered until the transaction ends. It reports whether the leaf still has the file that
@@ -133,10 +134,7 @@ func (c *capture) selectRows(l *leaf) string {
 const rowAlias = "runink_row"
 
 func (l *leaf) keyList() string {
-	var list []string
-	for _, name := range l.key {
-		list = append(list, quote(rowAlias, name))
-	}
+	list := slicesx.Map(l.key, func(name string) string { return quote(rowAlias, name) })
 	return strings.Join(list, ", ")
 }
 

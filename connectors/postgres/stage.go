@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // stagingTable returns the name of the staging table for the nth sink of a session, starting at 0.
@@ -19,10 +21,7 @@ func stagingTable(n int) string {
 
 // createStagingTable creates a temporary table that only this session can see. It is dropped when the transaction ends.
 func createStagingTable(ctx context.Context, c *pgx.Conn, name string, columns []sinkColumn) error {
-	definitions := make([]string, len(columns))
-	for i, x := range columns {
-		definitions[i] = x.stagingDefinition()
-	}
+	definitions := slicesx.Map(columns, sinkColumn.stagingDefinition)
 	_, err := c.Exec(ctx, "CREATE TABLE "+name+" ("+strings.Join(definitions, ", ")+") ON COMMIT DROP")
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/internal/types"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
@@ -101,10 +102,7 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, endpoint *parsedEndpoi
 		}
 		i := slices.IndexFunc(existing, func(x sinkColumn) bool { return x.name == r.Name })
 		if i < 0 {
-			var names []string
-			for _, x := range existing {
-				names = append(names, x.name)
-			}
+			names := slicesx.Map(existing, func(x sinkColumn) string { return x.name })
 			hint := "rename the rows' columns to match the table's: " + strings.Join(names, ", ")
 			if r.Name == cdcrow.OpColumn {
 				hint = "to apply the changes of a table, write mode=upsert and operation=op; otherwise " + hint

@@ -5,13 +5,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -137,8 +137,7 @@ const typePartsQuery = `WITH RECURSIVE used(oid) AS (SELECT $1::oid UNION SELECT
 // compareColumns completes the current columns, and compares them with the recorded ones.
 func (c *capture) compareColumns(ctx context.Context, columns map[string]columnState) error {
 	var reason string
-	for _, name := range slices.Sorted(maps.Keys(columns)) {
-		x := columns[name]
+	for name, x := range mapsx.Sorted(columns) {
 		var fields, labels []string
 		if x.Type >= firstUserOID {
 			if err := c.reader.conn.QueryRow(ctx, typePartsQuery, x.Type).Scan(&fields, &labels); err != nil {

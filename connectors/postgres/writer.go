@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -37,7 +38,7 @@ func (s *sinkSession) newWriter(ctx context.Context, e connector.Endpoint) (*wri
 		return w, nil
 	}
 	if errors.Is(err, errNoTable) {
-		columns := slices.DeleteFunc(slices.Clone(e.Columns), func(x connector.Column) bool {
+		columns := slicesx.Without(e.Columns, func(x connector.Column) bool {
 			return endpoint.isOperationColumn(x) || x.Name == endpoint.addedColumns
 		})
 		for i, x := range columns {

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/runink/runink/internal/s3client"
+	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -83,10 +84,7 @@ func (s *store) Commit(ctx context.Context, e connector.Endpoint, id string, rec
 	if err != nil {
 		return err
 	}
-	var uris []string
-	for _, f := range files {
-		uris = append(uris, f.uri)
-	}
+	uris := slicesx.Map(files, func(f *stagedFile) string { return f.uri })
 	failure := p.replacing(ctx, e.FileOwner, uris, func() error { return p.publishAll(ctx, files) })
 	if failure != nil && !connector.IsLost(failure) {
 		return failure
