@@ -25,7 +25,7 @@ func (p *Pages) lineage(s *session, req *v1.LineageRequest) (up, down *v1.Lineag
 
 // showLineage shows where a run's outputs come from, and what is derived from its inputs.
 func (p *Pages) showLineage(w http.ResponseWriter, r *http.Request, s *session) error {
-	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
+	run, err := p.runOf(r, s)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 
 // showLogs shows the page for following and searching a run's logs.
 func (p *Pages) showLogs(w http.ResponseWriter, r *http.Request, s *session) error {
-	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
+	run, err := p.runOf(r, s)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (p *Pages) followLogs(w http.ResponseWriter, r *http.Request, s *session) e
 	if err != nil {
 		return err
 	}
-	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
+	run, err := p.runOf(r, s)
 	if err != nil {
 		return err
 	}

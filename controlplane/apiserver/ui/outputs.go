@@ -31,7 +31,7 @@ import (
 
 // outputOf returns the run and the output that the request's path names.
 func (p *Pages) outputOf(r *http.Request, s *session) (*v1.Run, *v1.RunOutput, error) {
-	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
+	run, err := p.runOf(r, s)
 	if err != nil {
 		return nil, nil, err
 	}

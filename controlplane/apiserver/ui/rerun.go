@@ -45,7 +45,7 @@ func (p *Pages) showRerunForm(w http.ResponseWriter, r *http.Request, s *session
 
 // newRerunForm returns the form with its initial values. It returns an error if the user may not submit runs.
 func (p *Pages) newRerunForm(r *http.Request, s *session) (*rerunForm, error) {
-	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
+	run, err := p.runOf(r, s)
 	if err != nil {
 		return nil, err
 	}

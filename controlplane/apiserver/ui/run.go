@@ -11,9 +11,14 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
+// runOf returns the run that the request's path names.
+func (p *Pages) runOf(r *http.Request, s *session) (*v1.Run, error) {
+	return p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
+}
+
 // showRun shows a run's current state.
 func (p *Pages) showRun(w http.ResponseWriter, r *http.Request, s *session) error {
-	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
+	run, err := p.runOf(r, s)
 	if err != nil {
 		return err
 	}
