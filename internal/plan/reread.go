@@ -105,7 +105,7 @@ func obstacleToReplacing(p *Plan, sink *Block, upstream []*Block) string {
 	}
 	for i := range p.Blocks {
 		o := &p.Blocks[i]
-		if o != sink && o.Kind == KindSink && o.Connector != nil && o.Connector.Namespace == sink.Connector.Namespace && o.Connector.Name == sink.Connector.Name {
+		if o.Name != sink.Name && o.Kind == KindSink && o.Connector != nil && o.Connector.Namespace == sink.Connector.Namespace && o.Connector.Name == sink.Connector.Name {
 			return "sink " + o.Name + " writes there too"
 		}
 	}

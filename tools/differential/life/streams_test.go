@@ -47,6 +47,9 @@ func (l *life) startStream(reread bool) *connectortest.Running {
 		blocks = append(blocks, `@step("filter", where="amount != 3")`)
 	}
 	sink := l.expand(l.target.uri) + ", mode=upsert, key=id, operation=op, name=out"
+	if l.target.name == "iceberg" {
+		sink += ", size=1" // Otherwise the sink collects checkpoints for a minute.
+	}
 	if l.ownsTarget {
 		sink += ", reread=replace"
 	}
