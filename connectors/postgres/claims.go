@@ -113,7 +113,7 @@ func (w *tableWrite) saveDoubtfulKeys(ctx context.Context) error {
 	if w.doubt() == "" {
 		return nil
 	}
-	_, err := w.conn.Exec(ctx, "CREATE TABLE "+w.staging+"_doubtful ON COMMIT DROP AS "+w.selectKeys()+" WHERE "+w.ownRows())
+	_, err := w.conn.Exec(ctx, "CREATE TEMPORARY TABLE "+w.staging+"_doubtful ON COMMIT DROP AS "+w.selectKeys()+" WHERE "+w.ownRows())
 	return err
 }
 

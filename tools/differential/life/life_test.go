@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -15,7 +17,11 @@ import (
 	"github.com/runink/runink/tools/testenv"
 )
 
-const stepsPerLife = 10
+const (
+	stepsPerLife = 10
+	// icebergSlowness is about how much longer a step takes with Iceberg, whose connector starts slowly. It gets fewer lives.
+	icebergSlowness = 15
+)
 
 type database struct {
 	t    *testing.T
@@ -61,7 +67,7 @@ func buildConnectors(t *testing.T) {
 	t.Setenv("PATH", bin+string(filepath.ListSeparator)+os.Getenv("PATH"))
 }
 
-// TestLives performs RUNINK_STEPS steps, in lives with consecutive seeds from RUNINK_SEED. Consecutive seeds take each kind of
+// TestLives performs RUNINK_STEPS steps, in lives with consecutive seeds from RUNINK_SEED. The first seeds take each kind of
 // target in each of its modes.
 func TestLives(t *testing.T) {
 	testenv.Needs(t, "PostgreSQL")
@@ -74,6 +80,8 @@ func TestLives(t *testing.T) {
 		}
 	}
 	first, steps := testenv.Uint(t, "RUNINK_SEED", 1), testenv.Uint(t, "RUNINK_STEPS", uint64(len(kinds)*stepsPerLife))
+	isIceberg := func(l life) bool { return strings.Contains(l.target.uri, "iceberg://") }
+	kinds = append(kinds, slices.Repeat(slices.DeleteFunc(slices.Clone(kinds), isIceberg), icebergSlowness-1)...)
 	for seed := first; seed < first+(steps+stepsPerLife-1)/stepsPerLife && !t.Failed(); seed++ {
 		l := kinds[seed%uint64(len(kinds))]
 		t.Run(fmt.Sprintf("seed=%d,%s,%s", seed, l.target.name, l.mode), func(t *testing.T) {
