@@ -310,10 +310,10 @@ func (d *Diagnostics) AddAt(code Code, at Spanned, format string, args ...any) *
 
 // AddAtText is Add for the text of a value, without its quotes.
 func (d *Diagnostics) AddAtText(code Code, v Value, format string, args ...any) *Diagnostic {
-	return d.AddAtText(code, v, format, args...)
+	return d.Add(code, v.At(0), max(len(v.Text), 1), format, args...)
 }
 
 // AddAtKey is Add for the key of an argument.
 func (d *Diagnostics) AddAtKey(code Code, arg *Arg, format string, args ...any) *Diagnostic {
-	return d.AddAtKey(code, arg, format, args...)
+	return d.Add(code, arg.KeyPos, len(arg.Key), format, args...)
 }
