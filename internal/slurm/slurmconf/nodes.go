@@ -9,7 +9,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/slurm/job"
 	"github.com/runink/runink/internal/slurm/job/notation"
 	"github.com/runink/runink/internal/topology"
@@ -129,20 +128,21 @@ func (n *nodeImporter) importNodeSets() {
 			case s.is("Nodes"):
 				members = append(members, n.expand(s)...)
 			case s.is("Feature"):
-				members = append(members, slicesx.Without(n.allNodes, func(name string) bool { return n.labels[name][s.value] == "" })...)
+				members = append(members, slices.DeleteFunc(slices.Clone(n.allNodes), func(name string) bool { return n.labels[name][s.value] == "" })...)
 			default:
 				n.reportSkipped(s, noSuchSetting)
 				continue
 			}
 			n.reportImported(s, "nodes of the set %s", e[0].value)
 		}
-		n.sets[e[0].value] = slicesx.Distinct(members)
+		n.sets[e[0].value] = slices.Compact(slices.Sorted(slices.Values(members)))
 		n.reportImported(e[0], "%d nodes for partitions", len(n.sets[e[0].value]))
 	}
 }
 
 // planLabels plans the changes to the labels of the cluster's nodes.
 func (n *nodeImporter) planLabels(hasTopology bool) {
+	n.NodeLabels = n.labels
 	for _, node := range n.cluster.Nodes {
 		wanted := n.labels[node.Name]
 		req := &v1.LabelNodeRequest{Name: node.Name, Set: maps.Clone(wanted)}

@@ -47,7 +47,9 @@ type Plan struct {
 	Site  *v1.Site
 	// Deletions follow the update of the site.
 	Deletions []*v1.DeleteFromSiteRequest
-	Labels    []*v1.LabelNodeRequest // what gives the cluster's nodes the labels in the files
+	// NodeLabels holds the labels of each node in the files, whether or not it has joined.
+	NodeLabels map[string]map[string]string
+	Labels     []*v1.LabelNodeRequest // what gives the cluster's nodes their NodeLabels
 
 	Usage      []*v1.PastUsage
 	UsageFiles []string  // the modification time of the first is when Usage was measured
@@ -98,7 +100,7 @@ type importer struct {
 func Translate(f Files, c Cluster) (*Plan, error) { return translate(os.ReadFile, f, c) }
 
 func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan, error) {
-	im := &importer{readFile: readFile, cluster: c, prunes: f.Prune, Site: &v1.Site{}, names: f.NameService}
+	im := &importer{readFile: readFile, cluster: c, prunes: f.Prune, Plan: Plan{Site: &v1.Site{}}, names: f.NameService}
 	im.parents, im.herds, im.qosRules = map[string]string{}, map[string]string{}, map[string]qosRule{}
 	im.jobLimits = map[string]entry{}
 	if im.names == nil {
