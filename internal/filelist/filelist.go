@@ -88,7 +88,7 @@ func (d Directory) Publish(ctx context.Context, id string, names []string, write
 	return d.Replace(ctx, id, names)
 }
 
-// Replace lists the named files, which have just been written, and deletes the other files of the list. If another
+// Replace lists the named files, which have just been written, and deletes the other files of the same dates. If another
 // publication has started after this one, those may be newer, so the next publication deletes them. id is empty for
 // a sink that is never retried.
 func (d Directory) Replace(ctx context.Context, id string, names []string) error {
@@ -96,6 +96,9 @@ func (d Directory) Replace(ctx context.Context, id string, names []string) error
 	if err != nil || len(names)+len(l.Files)+len(l.Started) == 0 {
 		return err
 	}
+	isCovered, otherDates := datesOf(names).cover, maps.Clone(l.Files)
+	maps.DeleteFunc(otherDates, func(name, _ string) bool { return isCovered(name) })
+	maps.DeleteFunc(l.Files, func(name, _ string) bool { return !isCovered(name) })
 	files, err := d.versions(ctx, slices.Concat(names, slices.Collect(maps.Keys(l.Files))))
 	if err != nil {
 		return err
@@ -114,6 +117,7 @@ func (d Directory) Replace(ctx context.Context, id string, names []string) error
 			delete(files, name)
 		}
 	}
+	maps.Copy(files, otherDates)
 	l.Files = files
 	if len(stale) > 0 && (len(l.Started) == 0 || l.Started[0] == id) {
 		if err := d.write(l); err != nil { // If a deletion fails, the next run must know the new files too.

@@ -101,7 +101,8 @@ func (l *life) commit(written []row, letters []string, day string) {
 	l.rows = slices.DeleteFunc(l.rows, func(old storedRow) bool {
 		switch l.mode {
 		case modeReplace:
-			return !old.isForeign || l.target.ownsAllRows
+			isCovered := slices.ContainsFunc(written, func(r row) bool { return r.day <= old.day }) && slices.ContainsFunc(written, func(r row) bool { return r.day >= old.day })
+			return (!old.isForeign || l.target.ownsAllRows) && (isCovered || !l.target.keepsOtherDays)
 		case modeOverwrite:
 			return old.day == day
 		}

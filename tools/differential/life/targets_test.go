@@ -28,12 +28,14 @@ type target struct {
 	addForeign func(l *life, r row)
 	// ownsAllRows is true if replacing also deletes the rows of others, because it names the whole table.
 	ownsAllRows bool
+	// keepsOtherDays is true if replacing spares the days before and after those of the new rows.
+	keepsOtherDays bool
 }
 
 func targets() []target {
 	return []target{
 		{name: "file", uri: `"file://out.parquet"`},
-		{name: "files", uri: `"file://out/{day}.csv"`, source: `"file://out/*.csv", types=["amount=string"]`, addForeign: addFile},
+		{name: "files", uri: `"file://out/{day}.csv"`, source: `"file://out/*.csv", types=["amount=string"]`, addForeign: addFile, keepsOtherDays: true},
 		{name: "table", uri: `"table://t"`, modes: []string{modeReplace, modeAppend, modeOverwrite}},
 		{name: "postgres", uri: `"DB", table=NAME`, modes: []string{modeReplace, modeAppend, modeUpsert, modeOverwrite, modeFollow}, addForeign: insertRow, ownsAllRows: true},
 		{name: "iceberg", uri: `"iceberg://DIR/lake"`, modes: []string{modeReplace, modeAppend, modeUpsert, modeOverwrite, modeFollow}, addForeign: appendByPipeline, ownsAllRows: true},
