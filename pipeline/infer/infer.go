@@ -303,6 +303,7 @@ func convertFixedWidth(head format.Head, t *plaintext.Text, opts *plan.ReadOptio
 	if !head.Complete {
 		head.Data = head.Data[:bytes.LastIndexByte(head.Data, '\n')+1]
 	}
+	t.InputLines = &plaintext.LineMap{} // A sample needs no line numbers.
 	r, err := fixed.Convert(t, plaintext.File{Reader: bytes.NewReader(head.Data)}, opts)
 	if err == nil {
 		head.Data, err = io.ReadAll(r)
