@@ -323,8 +323,8 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 }
 
 // runWhole runs the blocks of each job's slice in this process.
-func (s *slice) runWhole(ctx context.Context, jobs ...engine.Job) (_ *slicechan.Done, err error) {
-	ctx, fail := context.WithCancelCause(ctx)
+func (s *slice) runWhole(untilStop context.Context, jobs ...engine.Job) (_ *slicechan.Done, err error) {
+	ctx, fail := context.WithCancelCause(untilStop)
 	defer fail(nil)
 	if s.edges, err = s.openLinks(ctx, fail, jobs); err != nil {
 		return nil, err
@@ -360,6 +360,8 @@ func (s *slice) runWhole(ctx context.Context, jobs ...engine.Job) (_ *slicechan.
 	}
 	if err != nil && !s.spec.Stream {
 		s.deadLetters = outcome.Parts
+	}
+	if err != nil && !s.spec.Stream && untilStop.Err() == nil { // A stopped slice exits without reading the acknowledgement.
 		_, sendErr := s.out.send(slicechan.Up{Progress: progressOf(members, nil)})
 		err = errs.Join(err, sendErr)
 	}
