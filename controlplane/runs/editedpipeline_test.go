@@ -96,7 +96,8 @@ func TestEditsOfAnIncrementalLoad(t *testing.T) {
 				t.Errorf("run %d of %v (@name %t, source parameter %t) %s: %q, %v", n, loads, named, sourceParam, problem, warnings, err)
 			}
 			if err != nil {
-				if !strings.Contains(errs.HintOf(err), "@name") || loads[0].table == loads[1].table && loads[0].target == loads[1].target && sourceParam {
+				hasSameRows := loads[0].table == loads[1].table && loads[0].region == loads[1].region
+				if !strings.Contains(errs.HintOf(err), "@name") || hasSameRows && loads[0].target == loads[1].target && sourceParam {
 					fail("is refused wrongly")
 				}
 				continue
@@ -105,6 +106,8 @@ func TestEditsOfAnIncrementalLoad(t *testing.T) {
 			switch earlier, resumed := done[finish(s)]; {
 			case resumed && (earlier.from != l.from && !strings.HasPrefix(l.from, "copy_") || earlier.table != l.table):
 				fail("has the position of another table")
+			case resumed && earlier.region != l.region && !strings.HasPrefix(l.region, "copy_") && !fromOldRelease:
+				fail("has the position of another region")
 			case resumed && earlier != l && !strings.Contains(said, "--reread"):
 				fail("skips rows without the next step")
 			case (n == 0 || earlier == l && !fromOldRelease) && said != "":

@@ -38,3 +38,22 @@ func TestRereadDeletesOnlyItsOwnRows(t *testing.T) {
 	wantRows("1, 3")
 	m.interrupt()
 }
+
+//test:covers controlplane/runs/lifecycle internal/plan
+func TestPositionServesOneSelection(t *testing.T) {
+	m := newTeam(t, "CREATE TABLE t (id int PRIMARY KEY, shop text); CREATE TABLE c (LIKE t); INSERT INTO t VALUES (1, 'b'), (2, 'a')")
+	load := m.pipeline("load.dsl", `@param("shop", type=string, default=a)`,
+		`@source(DB, name=in, query="SELECT * FROM t WHERE shop = ${shop}", resume=true, growing=id)`, "@sink(DB, name=out, table=c)")
+	m.finish(noWarning, load)
+	m.expect("another value of the parameter shop.*status [^0]", "run", load, "--param", "shop=b")
+	m.finish(noWarning, load)
+	const source = "@source(DB, name=in, table=t, resume=true, growing=id)"
+	totals := m.pipeline("totals.dsl", "", source, `@step("aggregate", key=shop, id="sum(id)")`, "@sink(DB, name=out, table=c, mode=upsert, key=shop)")
+	m.expect("replaces the totals of earlier runs.*status [^0]", "check", totals)
+
+	daily := m.pipeline("daily.dsl", `@param("day", type=string, default=a)`, source, `@sink("table://t_${day}", name=out)`)
+	m.finish(noWarning, daily)
+	m.expect("would replace the rows of run.*status [^0]", "run", daily)
+	m.finish(noWarning, daily, "--param", "day=b")
+	m.interrupt()
+}

@@ -22,6 +22,11 @@ type ConnectorInfo struct {
 	Resume bool `json:"resume,omitempty"`
 	// Deletes is set for a sink with mode=upsert.
 	Deletes Deletion `json:"deletes,omitempty"`
+	// The following fields are set by SetReplacements. IsReplaceable is true if --reread replaces the sink's rows, and
+	// Doubt is as in Replacement. WriterParams names the parameters that select the rows of a batch.
+	IsReplaceable bool     `json:"replaceable,omitempty"`
+	Doubt         string   `json:"doubt,omitempty"`
+	WriterParams  []string `json:"writer_params,omitempty"`
 	// Namespace and Name identify the dataset according to the OpenLineage naming conventions.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`

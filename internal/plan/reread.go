@@ -3,7 +3,8 @@ package plan
 import (
 	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Deletion says which earlier rows a sink with mode=upsert deletes when they are not written again. It requires plan
@@ -27,16 +28,16 @@ type Replacement struct {
 // Replacements returns an entry for each sink whose rows --reread should replace.
 func (p *Plan) Replacements() (all []Replacement) {
 	for i := range p.Blocks {
-		if r, ok := p.ReplacementOf(&p.Blocks[i]); ok {
+		if r, ok := p.replacementOf(&p.Blocks[i]); ok {
 			all = append(all, r)
 		}
 	}
 	return all
 }
 
-// ReplacementOf returns false unless b is a sink with mode=upsert and without reread=merge, in a stream or after an
+// replacementOf returns false unless b is a sink with mode=upsert and without reread=merge, in a stream or after an
 // incremental read.
-func (p *Plan) ReplacementOf(b *Block) (Replacement, bool) {
+func (p *Plan) replacementOf(b *Block) (Replacement, bool) {
 	if b.Kind != KindSink || b.Connector == nil || b.Connector.Options["mode"] != "upsert" {
 		return Replacement{}, false
 	}
@@ -61,20 +62,51 @@ func (r Replacement) Warning() string {
 	return fmt.Sprintf("sink %s: --reread deletes every row of %s that the pipeline does not write again, including rows that others wrote", r.Sink.Name, r.Sink.Connector.Name)
 }
 
-// Writer returns the name under which a run claims the rows of its keyed sinks. Batch runs whose parameters select other
-// rows or tables are different writers, because one of them does not write the rows of the others again.
-func (p *Plan) Writer(herd string, params map[string]string) string {
-	parts := []any{herd, p.Name}
-	if p.Stream != nil {
-		return shortDigest(fmt.Sprintf("%q", parts))
-	}
-	id := p.RunIdentity(params, "")
-	for i := range p.Blocks {
-		if b := &p.Blocks[i]; b.Kind == KindSource && b.Connector != nil && strings.Contains(b.URI+b.Connector.Name, "${") {
-			parts = append(parts, withoutDates(substitution(params).Replace(b.URI+" "+b.Connector.Name)))
+// SetReplacements stores with each sink what its connector must know about its Replacement, because the part of the plan
+// that a publisher gets lacks the sources.
+func (p *Plan) SetReplacements() {
+	for _, r := range p.Replacements() {
+		c := r.Sink.Connector
+		c.IsReplaceable, c.Doubt = r.Obstacle == "", r.Doubt
+		if !r.Sink.IsStreaming() {
+			c.WriterParams = paramsIn(p.selections(r.Upstream))
 		}
 	}
-	return shortDigest(fmt.Sprintf("%q", append(parts, id.Filters, id.Scheduled.UTC())))
+}
+
+// selections returns the texts that decide which rows some blocks read and keep.
+func (p *Plan) selections(blocks []*Block) (texts []string) {
+	for _, b := range blocks {
+		switch {
+		case b.Step != nil:
+			texts = append(texts, b.Step.Where)
+		case b.Kind == KindSource && b.Connector != nil:
+			texts = append(texts, b.URI, b.Connector.Name, b.Connector.Options["query"])
+		}
+	}
+	for _, e := range p.Edges {
+		texts = append(texts, e.When)
+	}
+	return texts
+}
+
+func paramsIn(texts []string) (names []string) {
+	for _, text := range texts {
+		for _, ref := range paramInExpr.FindAllStringSubmatch(text, -1) {
+			names = append(names, ref[1])
+		}
+	}
+	return slicesx.Distinct(names)
+}
+
+// Writer returns the name under which a run claims the rows of a keyed sink. scope is the run's herd, or the directory of
+// a local run. Batch runs whose parameters select other rows are different writers, because one does not repeat the other's rows.
+func (p *Plan) Writer(sink *Block, scope string, params map[string]string) string {
+	parts := []string{scope, p.Name}
+	for _, name := range sink.Connector.WriterParams {
+		parts = append(parts, params[name])
+	}
+	return shortDigest(fmt.Sprintf("%q", parts))
 }
 
 // upstreamOf returns a block and the blocks whose rows reach it. In a stream it omits the bounded ones.
@@ -91,6 +123,16 @@ func upstreamOf(p *Plan, b *Block) []*Block {
 		}
 	}
 	return blocks
+}
+
+// SinksBehind returns the sinks that the rows of a source reach.
+func (p *Plan) SinksBehind(source string) (sinks []*Block) {
+	for i := range p.Blocks {
+		if b := &p.Blocks[i]; b.Kind == KindSink && slices.Contains(upstreamOf(p, b), p.Find(source)) {
+			sinks = append(sinks, b)
+		}
+	}
+	return sinks
 }
 
 // isIncrementalResult reports whether a sink's rows are by definition the result for the rows that were read.

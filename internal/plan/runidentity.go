@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/lazyregexp"
 )
 
 // RunDetails is the part of an Identity that decides which rows lie before a read position, and where they went.
@@ -54,12 +56,13 @@ func withoutDates(s string) string { return dateInText().ReplaceAllString(s, "${
 func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 	id := p.Identity()
 	id.RunDetails = RunDetails{Tables: map[string]TableUse{}, Filters: map[string]string{}, Code: p.CodeDigest}
-	var steps, conditions, queries []string
-	undated := map[string]string{}
+	var values, undated, steps, conditions, queries []string
 	for name, value := range params {
-		undated[name] = withoutDates(value)
+		values = append(values, "${"+name+"}", value)
+		undated = append(undated, "${"+name+"}", withoutDates(value))
 	}
-	substitute, substituteUndated := substitution(params).Replace, substitution(undated).Replace
+	substitute := strings.NewReplacer(values...).Replace
+	substituteUndated := strings.NewReplacer(undated...).Replace
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
 		switch c, s := b.Connector, b.Step; {
@@ -95,15 +98,26 @@ func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 	return id
 }
 
-func substitution(params map[string]string) *strings.Replacer {
-	var pairs []string
-	for name, value := range params {
-		pairs = append(pairs, "${"+name+"}", value)
-	}
-	return strings.NewReplacer(pairs...)
-}
-
 func shortDigest(s string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(s))) }
+
+// equalsParam matches a comparison that selects the rows with the value of a parameter.
+var equalsParam = lazyregexp.New(`(?:^|[^<>!=])==?\s*\$\{?(\w+)|\$\{?(\w+)\}?\s*=`)
+
+// ChangedSelector returns a parameter that selects other rows than it did for the saved position, or "". The position
+// would skip some of the rows that it selects now. A date is expected to advance with the position.
+func (p *Plan) ChangedSelector(saved *Identity, params map[string]string) string {
+	var blocks []*Block
+	for i := range p.Blocks {
+		blocks = append(blocks, &p.Blocks[i])
+	}
+	for _, ref := range equalsParam().FindAllStringSubmatch(strings.Join(p.selections(blocks), "\n"), -1) {
+		name := ref[1] + ref[2]
+		if old, ok := saved.Filters[name]; ok && old != shortDigest(params[name]) && withoutDates(params[name]) == params[name] {
+			return name
+		}
+	}
+	return ""
+}
 
 // checkCursor refuses to apply a cursor value to another table, even with @name. Other positions need no such check,
 // because their connectors recognize the topic, snapshot or files.

@@ -63,6 +63,9 @@ func AdmitIdentity(v barn.View, s *model.Spec, p *plan.Plan) (warnings []string,
 				return nil, err
 			}
 			state = positionState(s, state.source)
+			if err := cmp.Or(checkSelectors(v, s, p, state), checkTargets(v, s, p, state)); err != nil {
+				return nil, err
+			}
 		}
 		adopted, checkErr := state.check(v, s, id)
 		repeated, err := state.warnOfRepeatedRows(v, s, id)

@@ -4,10 +4,12 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -47,6 +49,40 @@ func tableOfPosition(r barn.Reader, s *model.Spec, p *plan.Plan, source string) 
 	maps.Copy(params, s.Params)
 	maps.Copy(params, writer.Params)
 	return p.RunIdentity(params, "").Tables[source].Name, err
+}
+
+// checkSelectors refuses a position that was saved for the rows of another value of a parameter.
+func checkSelectors(r barn.Reader, s *model.Spec, p *plan.Plan, position savedState) error {
+	saved, found, err := barn.Get[plan.Identity](r, model.IdentityPrefix+position.key)
+	if err != nil || !found || s.Reread {
+		return err
+	}
+	if name := p.ChangedSelector(&saved, s.Params); name != "" {
+		return errs.E(errs.Conflict, "resume", "%s was saved for another value of the parameter %s, so it would skip rows", position.description, name).
+			WithHint("read all values in one run, give each value a pipeline with its own @name, or use --reread")
+	}
+	return nil
+}
+
+// checkTargets refuses to replace the rows of the run that saved a position, because the new run does not read them again.
+func checkTargets(r barn.Reader, s *model.Spec, p *plan.Plan, state savedState) error {
+	position, found, err := barn.Get[model.Position](r, state.key)
+	if err != nil || !found || s.Reread {
+		return err
+	}
+	last, found, err := barn.Get[model.Spec](r, model.SpecPrefix+position.Run)
+	if err != nil || !found {
+		return err
+	}
+	differs := func(param string) bool { return last.Params[param] != s.Params[param] }
+	for _, b := range p.SinksBehind(state.source) {
+		isArtifact := b.Connector == nil && b.ManagedTable() == ""
+		if params := b.TargetParams(); b.Replaces() && !isArtifact && len(params) > 0 && !slices.ContainsFunc(params, differs) {
+			return errs.E(errs.Conflict, "resume", "sink %s would replace the rows of run %s with only the new rows of source %s", b.Name, position.Run, state.source).
+				WithHint("give the parameter %s another value, or name the target with ${scheduled}", params[0])
+		}
+	}
+	return nil
 }
 
 // warnOfRepeatedRows warns if a source has no position, although earlier runs may have read its rows under another key.
