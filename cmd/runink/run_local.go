@@ -181,7 +181,11 @@ func runBatch(c *cobra.Command, b localBatch) (*local.Result, error) {
 // warned holds, by block, the warnings that were already printed.
 func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, llmEnv map[string]string, warned map[string][]string, prefetcher *connect.Prefetcher, stream local.StreamOptions) (*local.Result, error) {
 	log := stderrLog(c)
-	connectors := &connect.Connectors{Plan: p, Params: params, Secrets: clibase.StringValues(secrets), Log: c.ErrOrStderr(), Prefetcher: prefetcher}
+	scope, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	connectors := &connect.Connectors{Plan: p, Params: params, Scope: scope, Secrets: clibase.StringValues(secrets), Log: c.ErrOrStderr(), Prefetcher: prefetcher}
 	models := chat.New(llm.Setup{Secrets: clibase.StringValues(secrets), StateDir: stream.State, Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(llmEnv)})
 	res, err := local.Run(c.Context(), p, dir, params, stock.Program(), local.Options{
 		Inputs: inputs, Log: log, Note: local.NoteTo(c.ErrOrStderr()), Connectors: connectors, Models: models, Stream: stream, ShownWarnings: warned,

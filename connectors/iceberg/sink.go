@@ -40,7 +40,7 @@ func (s *tables) Publish(ctx context.Context, e connector.Endpoint, p connector.
 		return nil
 	}
 	if isFirst := p.Series != "" && !p.Follows && !p.AtLeastOnce; isFirst && c.operation != "" && rows.keepsRows {
-		slog.Warn("the table has rows from before this stream, which stay even if the source has deleted them", "sink", e.Block, "hint", "--reread deletes those that this pipeline wrote")
+		slog.Warn("the table has rows from before this stream, which stay even if the source has deleted them", "sink", e.Block, "hint", "if the table has no other writer, replace them with --reread")
 	}
 	c.maintain(ctx, c.compact)
 	return nil

@@ -142,6 +142,19 @@ func testRowsOfUnknownWriters(t *testing.T, schema *schema) {
 	s.want(t, "TABLE c ORDER BY id", "1\n2\n3\n")
 }
 
+func testRefusedRowsReplaceNothing(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.exec(t, "CREATE TABLE c (id int CHECK (id < 2)); INSERT INTO c VALUES (0)")
+	if err := os.WriteFile(filepath.Join(s.dir, "in.csv"), []byte("id\n5\n6\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	dsl := strings.NewReplacer("@checkpoint(every=20ms)", "", "upsert", "replace").Replace(s.dsl(`@source("file://in.csv")`, "UPSERT(c)"))
+	if _, err := connectortest.Run(t, s.dir, dsl); err == nil || !strings.Contains(err.Error(), "refused all rows") {
+		t.Errorf("got the error %v, want one about refused rows", err)
+	}
+	s.want(t, "TABLE c", "0\n")
+}
+
 func testDiagnosticsOfCopies(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.create(t, "id int PRIMARY KEY, y int, s text")

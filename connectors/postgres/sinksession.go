@@ -145,6 +145,9 @@ func (s *sinkSession) write(ctx context.Context, writes []*tableWrite) error {
 		return err
 	}
 	return eachWrite(writes, func(w *tableWrite) error {
+		if err := w.checkSomeWritten(); err != nil {
+			return err
+		}
 		if err := w.settleClaims(ctx); err != nil || w.AtLeastOnce {
 			return err
 		}

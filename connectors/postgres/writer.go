@@ -135,6 +135,18 @@ func (w *tableWrite) truncate(ctx context.Context, deletable string) error {
 	return err
 }
 
+// checkSomeWritten fails a publication that would delete the table's earlier rows, although the table has refused all new ones.
+func (w *tableWrite) checkSomeWritten() error {
+	var rows int64
+	for i := range w.Parts {
+		rows += w.Parts[i].Rows
+	}
+	if rows == 0 || int64(len(w.rejected)) < rows || !w.endpoint.deletesRows() && !w.replaces() {
+		return nil
+	}
+	return connector.Invalid("correct the rows or the table, which keeps its earlier rows", "the table has refused all rows, the first because: %s", w.rejected[0].Reason)
+}
+
 func (w *tableWrite) reportRejected() error {
 	if len(w.rejected) > 0 && w.strict() {
 		return connector.Invalid("send rejected rows to a @dlq again, or use on_error=skip", "an earlier attempt already wrote table %s and skipped %d rejected rows", w.endpoint.Table, len(w.rejected))

@@ -374,6 +374,9 @@ func (f *partCodec) connectorInfo(o *ConnectorInfo) {
 		f.bool(&o.Replaces)
 		f.str(&o.FileOwner)
 		f.str((*string)(&o.Deletes))
+		f.bool(&o.IsReplaceable)
+		f.str(&o.Doubt)
+		f.strs(&o.WriterParams)
 	}
 }
 

@@ -257,6 +257,7 @@ func compileOnce(ctx context.Context, dir, name string, src []byte, o options) (
 		}
 		p.CodeDigest = s.codeDigest(src)
 		p.SetFileOwners(cmp.Or(s.query, &Query{}).Text)
+		p.SetReplacements()
 		if p.Stream != nil {
 			p.Stream.DeclarationsDigest = s.declarationsDigest()
 		}

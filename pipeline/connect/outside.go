@@ -27,7 +27,7 @@ type Connectors struct {
 	// Secrets holds the values of the secrets that blocks pass to their connectors, by path.
 	Secrets    map[string]string
 	Params     map[string]string // of the run; required if a block has a range, or parameters in its options
-	Herd       string            // empty outside a cluster
+	Scope      string            // see plan.Plan.Writer
 	Rereads    bool              // the run is a batch with --reread
 	Log        io.Writer
 	Egress     *os.File    // see Options
@@ -92,12 +92,10 @@ func (o *Connectors) endpoint(b *plan.Block, uri string) connector.Endpoint {
 	if e.Follow = b.IsStreaming(); !e.Sink {
 		e.Params = ParamsIn(e.Options, o.Plan.Params, o.Params)
 	}
-	r, ok := o.Plan.ReplacementOf(b)
-	isReplaceable := ok && r.Obstacle == ""
-	e.Replaces = isReplaceable && o.Rereads
+	e.Replaces = b.Connector.IsReplaceable && o.Rereads
 	mayTruncate := e.Follow && e.Options["operation"] != ""
-	if b.Connector.Deletes == plan.DeletesOwn && (isReplaceable || mayTruncate) {
-		e.Ownership = &connector.Ownership{Writer: o.Plan.Writer(o.Herd, o.Params), Doubt: r.Doubt}
+	if b.Connector.Deletes == plan.DeletesOwn && (b.Connector.IsReplaceable || mayTruncate) {
+		e.Ownership = &connector.Ownership{Writer: o.Plan.Writer(b, o.Scope, o.Params), Doubt: b.Connector.Doubt}
 	}
 	return e
 }

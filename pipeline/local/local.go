@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/runink/runink/internal/data/quality"
@@ -454,6 +455,7 @@ func (l *localRun) publish(ctx context.Context) (err error) {
 	}
 	// Commit connector sinks first, because an external system may reject data. If it does, no local file has been
 	// replaced yet, and the rejected rows can still be added to a dead letter file.
+	var published []string
 	for _, external := range []bool{true, false} {
 		for _, b := range l.plan.Blocks {
 			s := l.sinks[b.Name]
@@ -464,8 +466,13 @@ func (l *localRun) publish(ctx context.Context) (err error) {
 			if dlq, ok := l.sinks[b.DLQ].(*deadLetterSink); ok && external {
 				o.openDLQ = dlq.Append
 			}
-			if err := s.Commit(ctx, tokens[b.Name]); err != nil {
+			if err := s.Commit(ctx, tokens[b.Name]); err != nil && published != nil {
+				return errs.Wrap("after writing "+strings.Join(published, ", "), err)
+			} else if err != nil {
 				return err
+			}
+			if external {
+				published = append(published, "sink "+b.Name)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ const (
 
 // connectors returns the object that runs connectors for the slice's sources and sinks.
 func (s *slice) connectors(ctx context.Context) *connect.Connectors {
-	o := &connect.Connectors{Plan: s.plan, Params: s.spec.Params, Herd: s.spec.Herd, Rereads: s.spec.Rereads, Secrets: make(map[string]string, len(s.spec.Auth)), Log: os.Stderr}
+	o := &connect.Connectors{Plan: s.plan, Params: s.spec.Params, Scope: s.spec.Herd, Rereads: s.spec.Rereads, Secrets: make(map[string]string, len(s.spec.Auth)), Log: os.Stderr}
 	o.Token = func(audience string) (string, error) { return s.tokens.get(ctx, audience) }
 	for path, value := range s.spec.Auth {
 		o.Secrets[path] = string(value)

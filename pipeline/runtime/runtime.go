@@ -197,7 +197,11 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 		if p.Stream != nil { // A signal makes a streaming run take a final checkpoint instead of cancelling it.
 			stream.Stop, ctx = ctx.Done(), context.WithoutCancel(ctx)
 		}
-		connectors := &connect.Connectors{Plan: p, Params: params, Secrets: delivered.values, Log: os.Stderr}
+		scope, err := filepath.Abs(*dir)
+		if err != nil {
+			return err
+		}
+		connectors := &connect.Connectors{Plan: p, Params: params, Scope: scope, Secrets: delivered.values, Log: os.Stderr}
 		models := b.localModels(delivered.values, stream.State)
 		res, err := local.Run(ctx, p, *dir, params, program, local.Options{
 			Connectors: connectors, Models: models, Stream: stream,
