@@ -2,7 +2,10 @@
 
 package devnode
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 //test:covers controlplane/runs/lifecycle internal/sqldb pipeline/compile/lint
 func TestIncrementalLoadReportsMissingRows(t *testing.T) {
@@ -51,9 +54,10 @@ func TestPositionServesOneSelection(t *testing.T) {
 	totals := m.pipeline("totals.dsl", "", source, `@step("aggregate", key=shop, id="sum(id)")`, "@sink(DB, name=out, table=c, mode=upsert, key=shop)")
 	m.expect("replaces the totals of earlier runs.*status [^0]", "check", totals)
 
-	daily := m.pipeline("daily.dsl", `@param("day", type=string, default=a)`, source, `@sink("table://t_${day}", name=out)`)
+	target := strings.TrimSuffix(m.database, "postgres") + "${db}"
+	daily := m.pipeline("daily.dsl", `@param("db", type=string, default=postgres)`, source, `@secret("db", as="auth") @sink("`+target+`", name=out, table=c, mode=replace)`)
 	m.finish(noWarning, daily)
 	m.expect("would replace the rows of run.*status [^0]", "run", daily)
-	m.finish(noWarning, daily, "--param", "day=b")
+	m.finish(noWarning, daily, "--reread")
 	m.interrupt()
 }
