@@ -3,8 +3,6 @@ package plan
 import (
 	"fmt"
 	"slices"
-
-	"github.com/runink/runink/internal/slicesx"
 )
 
 // Deletion says which earlier rows a sink with mode=upsert deletes when they are not written again. It requires plan
@@ -96,7 +94,8 @@ func paramsIn(texts []string) (names []string) {
 			names = append(names, ref[1])
 		}
 	}
-	return slicesx.Distinct(names)
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Writer returns the name under which a run claims the rows of a keyed sink. scope is the run's herd, or the directory of

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/runink/runink/internal/lazyregexp"
 )
 
 // RunDetails is the part of an Identity that decides which rows lie before a read position, and where they went.
@@ -101,7 +99,7 @@ func (p *Plan) RunIdentity(params map[string]string, dir string) *Identity {
 func shortDigest(s string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(s))) }
 
 // equalsParam matches a comparison that selects the rows with the value of a parameter.
-var equalsParam = lazyregexp.New(`(?:^|[^<>!=])==?\s*\$\{?(\w+)|\$\{?(\w+)\}?\s*=`)
+const equalsParam = `(?:^|[^<>!=])==?\s*\$\{?(\w+)|\$\{?(\w+)\}?\s*=`
 
 // ChangedSelector returns a parameter that selects other rows than it did for the saved position, or "". The position
 // would skip some of the rows that it selects now. A date is expected to advance with the position.
@@ -110,7 +108,7 @@ func (p *Plan) ChangedSelector(saved *Identity, params map[string]string) string
 	for i := range p.Blocks {
 		blocks = append(blocks, &p.Blocks[i])
 	}
-	for _, ref := range equalsParam().FindAllStringSubmatch(strings.Join(p.selections(blocks), "\n"), -1) {
+	for _, ref := range regexp.MustCompile(equalsParam).FindAllStringSubmatch(strings.Join(p.selections(blocks), "\n"), -1) {
 		name := ref[1] + ref[2]
 		if old, ok := saved.Filters[name]; ok && old != shortDigest(params[name]) && withoutDates(params[name]) == params[name] {
 			return name

@@ -133,7 +133,7 @@ func (a *runAttempts) recordExit(name string, s model.SliceState, ended time.Tim
 	if err != nil {
 		return err
 	}
-	if exit.Reason == model.ExitLost { // Nothing vouches for its parts.
+	if exit.Reason == model.ExitLost { // Its parts are not verified.
 		parts = nil
 	}
 	s.Phase, s.Ended, s.Exit, s.Detail = model.SliceExited, ended, &exit, ""
