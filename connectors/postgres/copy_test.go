@@ -371,24 +371,31 @@ func testFirstRowsAreNotLate(t *testing.T, schema *schema) {
 func testGoStepsBeforeACopy(t *testing.T, schema *schema) {
 	s := schema.pipelineEnv(t)
 	s.create(t, "id bigint PRIMARY KEY, amount bigint NOT NULL")
-	const code = `package x
+	const contract = `package contracts
 
 type Row struct {
 	ID     int64
 	Amount *int64
 	Op     string
 }
+`
+	const code = `package x
 
-func IsLarge(r Row) bool { return r.Amount != nil && *r.Amount > 1 }
+import "example.com/x/contracts"
 
-func DeleteSmall(r Row) (Row, error) {
+func IsLarge(r contracts.Row) bool { return r.Amount != nil && *r.Amount > 1 }
+
+func DeleteSmall(r contracts.Row) (contracts.Row, error) {
 	if !IsLarge(r) {
 		r.Op = "delete"
 	}
 	return r, nil
 }
 `
-	for name, text := range map[string]string{"go.mod": "module example.com/x\n\ngo 1.27\n", "x.go": code} {
+	if err := os.Mkdir(filepath.Join(s.dir, "contracts"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"go.mod": "module example.com/x\n\ngo 1.27\n", "x.go": code, "contracts/row.go": contract} {
 		if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -398,7 +405,7 @@ func DeleteSmall(r Row) (Row, error) {
 		"error[E219]: to keep the replica correct": {`@step("IsLarge")`, `@sink("file://out.jsonl")`, `@step("filter", from=t, where="amount > 1")`},
 		"": {`@step("DeleteSmall")`},
 	} {
-		dsl := s.dsl(followTableT+` @contract("Row")`, strings.Join(blocks, "\n\n"), copyToTableC)
+		dsl := s.dsl(followTableT+` @contract("contracts.Row")`, strings.Join(blocks, "\n\n"), copyToTableC)
 		if got := connectortest.Compile(t, s.dir, dsl, "").Diags.Render(); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%q: want %q, got\n%s", blocks, want, got)
 		}
