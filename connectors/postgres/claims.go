@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/lazyregexp"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -13,7 +14,7 @@ import (
 // and spare the others. It has digests, because keys may be personal data.
 //
 // The row with the empty key says that a table's claims are complete: no sink wrote to the table before they were recorded.
-// Its writer is the list of the key columns.
+// Its writer lists the key columns with their types, because a digest depends on the text of a value, as in 1 and 1.00.
 var claimsTable = ledger{"runink_keys", "relation regclass, key bytea, writer text NOT NULL, PRIMARY KEY (relation, key)", "read, insert, update and delete"}
 
 // claims builds the statements for one sink's entries in claimsTable.
@@ -30,16 +31,21 @@ type claims struct {
 const mayClaim = `SELECT coalesce(bool_and(has_table_privilege(to_regclass($1), privilege)), has_schema_privilege($2, 'CREATE'))
 	FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS privilege`
 
+// plainlyPrintedType matches the types between which a key keeps its text.
+var plainlyPrintedType = lazyregexp.New(`^(smallint|integer|bigint|text|character varying.*)$`)
+
 // startClaims sets w.claims, unless the sink needs none or its user lacks the privileges. No transaction may be open.
 func (w *writer) startClaims(ctx context.Context, p *connector.Publication) error {
 	if w.endpoint.ownership == nil {
 		return nil
 	}
-	var columns []string
+	var columns, types []string
 	for _, name := range slices.Sorted(slices.Values(w.endpoint.key)) {
 		columns = append(columns, "old."+quote(name))
+		types = append(types, plainlyPrintedType().ReplaceAllString(columnType(w.columns, name), ""))
 	}
 	key := strings.Join(columns, ", ")
+	layout := key + " " + strings.Join(types, ",")
 	c := &claims{
 		table:    quote(w.table.schema, claimsTable.tableName),
 		relation: fmt.Sprintf("%d::regclass", w.table.oid),
@@ -57,11 +63,11 @@ func (w *writer) startClaims(ctx context.Context, p *connector.Publication) erro
 	if !p.AtLeastOnce {
 		isUnwritten += " OR NOT EXISTS (SELECT FROM " + quote(w.table.schema, ledgerOf(p).tableName) + " WHERE name = (SELECT relname FROM pg_class WHERE oid = " + c.relation + "))"
 	}
-	if _, err := w.conn.Exec(ctx, "INSERT INTO "+c.table+" SELECT "+c.relation+", '', $1 WHERE "+isUnwritten+" ON CONFLICT DO NOTHING", key); err != nil {
+	if _, err := w.conn.Exec(ctx, "INSERT INTO "+c.table+" SELECT "+c.relation+", '', $1 WHERE "+isUnwritten+" ON CONFLICT DO NOTHING", layout); err != nil {
 		return err
 	}
 	w.claims = c
-	return w.conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM "+c.table+" WHERE relation = "+c.relation+" AND key = '' AND writer = $1)", key).Scan(&c.isComplete)
+	return w.conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM "+c.table+" WHERE relation = "+c.relation+" AND key = '' AND writer = $1)", layout).Scan(&c.isComplete)
 }
 
 // claimStatements records the writer of the staged rows, and forgets the deleted keys.

@@ -30,7 +30,7 @@ func testNullKeys(t *testing.T, schema *schema) {
 		CREATE TABLE counts (k text UNIQUE, n int); INSERT INTO t VALUES (1, NULL, 1), (2, 'b', 2), (3, NULL, 3)`)
 	r := s.start(followTableT, "COPY(c, key=[id, k], name=c)", "COPY(d, key=[id, k], name=d, from=t)",
 		`@step("filter", where="op == 'insert'", from=t)`, `@step("aggregate", key=[k], n="count()", ttl=forever)`, "UPSERT(counts, key=k, name=counts)")
-	r.AwaitLog("counts allows nulls in the key columns k")
+	s.awaitEqual(r, "SELECT k, count(*) FROM t GROUP BY k", "TABLE counts")
 	for _, statement := range []string{
 		"SELECT", "DELETE FROM t WHERE id = 1", "UPDATE t SET v = v + 1", "UPDATE t SET k = CASE WHEN k IS NULL THEN 'x' END",
 	} {
@@ -38,6 +38,8 @@ func testNullKeys(t *testing.T, schema *schema) {
 		s.awaitEqual(r, "TABLE t", "TABLE c")
 		s.awaitEqual(r, "TABLE t", "TABLE d")
 	}
+	s.exec(t, "INSERT INTO t VALUES (4, NULL, 4)")
+	s.awaitEqual(r, "VALUES (3)", "SELECT n FROM counts WHERE k IS NULL")
 	r.Stop()
 }
 

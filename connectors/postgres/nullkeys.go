@@ -1,9 +1,6 @@
 package postgres
 
 import (
-	"context"
-	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -46,21 +43,4 @@ func (m merge) updateNullKeys() (statements []string, isNew string) {
 		statements = []string{"UPDATE " + old + " SET " + set + " FROM " + changed + matches}
 	}
 	return statements, "NOT (" + hasNull + " AND EXISTS (SELECT FROM " + old + ", (SELECT " + m.keyValues() + ")" + matches + "))"
-}
-
-// warnAboutNullKeys prints a warning if null keys never conflict in the table. A streaming upsert, such as a running
-// total, would then insert a new row for every update of a null key.
-func (w *writer) warnAboutNullKeys(ctx context.Context) error {
-	nullable := nullableKeys(&w.endpoint, w.columns)
-	if w.endpoint.operation != "" || len(nullable) == 0 {
-		return nil
-	}
-	var nullsConflict bool
-	err := w.conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_index i WHERE indrelid = $1 AND `+nullsAreEqual+` AND (indkey::int2[])[0:indnkeyatts - 1] <@
-		ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = $1 AND attname = ANY($2::text[])))`, w.table.oid, w.endpoint.key).Scan(&nullsConflict)
-	if err == nil && !nullsConflict {
-		fmt.Fprintf(os.Stderr, "warning: table %s allows nulls in the key columns %s, so a row with a null key is inserted again each time instead "+
-			"of being updated; declare the key UNIQUE NULLS NOT DISTINCT, or make the columns NOT NULL\n", w.endpoint.Table, strings.Join(nullable, ", "))
-	}
-	return err
 }

@@ -185,3 +185,21 @@ func testDiagnosticsOfCopies(t *testing.T, schema *schema) {
 		}
 	}
 }
+
+// 1 and 1.00 have different digests, so the sink no longer knows its earlier rows.
+func testRowsOfAnotherKeyType(t *testing.T, schema *schema) {
+	s := schema.pipelineEnv(t)
+	s.create(t, "id int PRIMARY KEY")
+	s.exec(t, "INSERT INTO t VALUES (1), (2); CREATE TABLE c (LIKE t INCLUDING ALL)")
+	r := s.start(followTableT, copyToTableC)
+	s.awaitEqual(r, "TABLE t", "TABLE c")
+	r.Stop()
+	s.exec(t, "ALTER TABLE c ALTER id TYPE bigint; DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (3)")
+	s.options.Reread = true
+	r = s.start(followTableT, copyToTableC)
+	s.awaitEqual(r, "TABLE t", "TABLE c")
+	r.Stop()
+	s.exec(t, "ALTER TABLE c ALTER id TYPE numeric(10,2); DELETE FROM t WHERE id = 2")
+	s.start(followTableT, copyToTableC).AwaitFailure("reread=replace")
+	s.want(t, "TABLE c ORDER BY id", "2.00\n3.00\n")
+}

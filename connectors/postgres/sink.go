@@ -49,9 +49,6 @@ func (d *database) Check(ctx context.Context, e connector.Endpoint) error {
 		return err
 	}
 	if e.Follow {
-		if err := w.warnAboutNullKeys(ctx); err != nil {
-			return w.explain(err)
-		}
 		return w.explain(w.warnAboutCascades(ctx))
 	}
 	if !w.endpoint.deletesRows() {

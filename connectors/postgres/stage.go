@@ -42,11 +42,8 @@ type merge struct {
 
 // statements applies all staged rows, but deletes only the rows that satisfy deletable.
 func (m merge) statements(deletable string) []string {
-	switch {
-	case m.endpoint.mode != modeUpsert:
+	if m.endpoint.mode != modeUpsert {
 		return []string{m.insert() + " FROM " + m.staged + " AS runink_staged"}
-	case m.endpoint.operation == "":
-		return append(m.claimStatements(), m.upsert("true"))
 	}
 	updates, isNew := m.updateNullKeys()
 	return slices.Concat(m.deletes(deletable), updates, []string{m.upsert("NOT " + m.isDelete() + " AND " + isNew)}, m.claimStatements())
@@ -61,6 +58,9 @@ func (m merge) replacement() []string {
 }
 
 func (m merge) deletes(deletable string) (statements []string) {
+	if m.endpoint.operation == "" {
+		return nil
+	}
 	for _, condition := range m.deletedRows() {
 		statements = append(statements, m.deleteWhere(condition+" AND "+deletable))
 	}
