@@ -16,7 +16,7 @@ const modeFollow = "follow"
 func (l *life) beginStream() {
 	l.database.exec(l.T, l.expand("CREATE TABLE NAME_source (id text PRIMARY KEY, day date, amount integer); ALTER TABLE NAME_source REPLICA IDENTITY FULL"))
 	l.Cleanup(l.database.dropSlots)
-	l.follow(false, false)
+	l.follow(false)
 }
 
 func (l *life) insertIntoSource(r row) {
@@ -57,9 +57,10 @@ func (l *life) startStream(reread bool) *connectortest.Running {
 	return connectortest.Start(l.T, l.dir, strings.Join(blocks, "\n\n"), local.StreamOptions{State: filepath.Join(l.dir, "state"), Reread: reread})
 }
 
-// follow runs the stream until it has copied a new last row. replaces is true if the sink gets all rows again. An Iceberg
-// table that has other writers must then refuse, until the user gives it to the pipeline.
-func (l *life) follow(reread, replaces bool) {
+// follow runs the stream until it has copied a new last row. An Iceberg table that has other writers must refuse --reread,
+// until the user gives it to the pipeline.
+func (l *life) follow(reread bool) {
+	replaces := reread
 	last := l.newRow(days()[0])
 	last.amount = "1"
 	l.insertIntoSource(last)
@@ -83,34 +84,34 @@ func (l *life) follow(reread, replaces bool) {
 	}
 }
 
-// streamStep performs one random event. With a filter, the source has a row store, which turns TRUNCATE and a new snapshot
-// into the changes of single rows.
+// streamStep performs one random event. The source has a row store, which turns TRUNCATE and a new snapshot into the
+// changes of single rows.
 func (l *life) streamStep(day string) {
 	switch n := l.random.IntN(100); {
 	case n < 30:
 		l.note("changes")
 		l.changeSource(day)
-		l.follow(false, false)
+		l.follow(false)
 	case n < 50:
 		l.note("changes and --reread")
 		l.changeSource(day)
-		l.follow(true, true)
+		l.follow(true)
 	case n < 60:
 		l.note("edit and --reread")
 		l.hasFilter = !l.hasFilter
-		l.follow(true, true)
+		l.follow(true)
 	case n < 70:
 		l.note("TRUNCATE")
 		l.database.exec(l.T, l.expand("TRUNCATE NAME_source"))
 		l.input = nil
-		l.follow(false, !l.hasFilter)
+		l.follow(false)
 	case n < 78:
 		l.note("rewritten column")
 		l.database.exec(l.T, l.expand("ALTER TABLE NAME_source ALTER amount TYPE integer USING 2"))
 		for i := range l.input {
 			l.input[i].amount = "2"
 		}
-		l.follow(false, !l.hasFilter)
+		l.follow(false)
 	default:
 		l.addForeignRow(day)
 	}
