@@ -2,6 +2,8 @@ package ui_test
 
 import (
 	"bufio"
+	"bytes"
+	"compress/gzip"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -423,33 +425,6 @@ func TestWebUIOnFollower(t *testing.T) {
 	}
 }
 
-func TestPageOffersCSVForASpreadsheet(t *testing.T) {
-	const file = "a;b\n=1+1;-2\nx;@y"
-	c := inprocess.OneNode(t)
-	a := c.NewAgent(c.Nodes["n1"], inprocess.NewLiveSet())
-	a.Work = func(context.Context, *v1.SliceAssignment) inprocess.Exit {
-		return inprocess.Success(map[string]string{"out": file})
-	}
-	a.Start()
-	b := c.Browser(c.Nodes["n1"])
-	b.Login(c.CreateKey("analytics", "viewer"), "/ui/")
-	p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
-	page := "/ui/runs/" + c.WaitSucceeded(c.Submit(p).Id).Id + "/outputs/out"
-	if resp, _ := b.Do(http.MethodGet, page+"/1?spreadsheet", nil); resp.StatusCode != http.StatusBadRequest {
-		t.Errorf("spreadsheet download of a JSON output: got %s, want status 400", resp.Status)
-	}
-	p.Blocks[1].URI, p.Blocks[1].Format, p.Blocks[1].ReadOptions = "file://out.csv", "csv", &plan.ReadOptions{Delimiter: ";"}
-	page = "/ui/runs/" + c.WaitSucceeded(c.Submit(p).Id).Id + "/outputs/out"
-	if _, body := b.Do(http.MethodGet, page, nil); !strings.Contains(body, page+`/1?spreadsheet"`) {
-		t.Errorf("the page has no spreadsheet link:\n%s", body)
-	}
-	for query, want := range map[string]string{"": file, "?spreadsheet": "a;b\n'=1+1;-2\nx;'@y"} {
-		if _, body := b.Do(http.MethodGet, page+"/1"+query, nil); body != want {
-			t.Errorf("query %q returned %q", query, body)
-		}
-	}
-}
-
 func TestRunPageLinksToItsPipeline(t *testing.T) {
 	c := inprocess.OneNode(t)
 	p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
@@ -469,5 +444,38 @@ func TestRunPageLinksToItsPipeline(t *testing.T) {
 	}
 	if _, body := b.Do(http.MethodGet, page, nil); !strings.Contains(body, link) {
 		t.Errorf("the page has no %s:\n%s", link, body)
+	}
+}
+
+func TestDownloadEscapesFormulas(t *testing.T) {
+	const file, escaped = "=a;b\n=1+1;-2\nx;@y", "'=a;b\n'=1+1;-2\nx;'@y"
+	var compressed bytes.Buffer
+	z := gzip.NewWriter(&compressed)
+	if _, err := z.Write([]byte(file)); err != nil {
+		t.Fatal(err)
+	}
+	if err := z.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for compression, stored := range map[string]string{"": file, "gzip": compressed.String()} {
+		c := inprocess.OneNode(t)
+		a := c.NewAgent(c.Nodes["n1"], inprocess.NewLiveSet())
+		a.Work = func(context.Context, *v1.SliceAssignment) inprocess.Exit {
+			return inprocess.Success(map[string]string{"out": stored})
+		}
+		a.Start()
+		b := c.Browser(c.Nodes["n1"])
+		b.Login(c.CreateKey("analytics", "viewer"), "/ui/")
+		p := inprocess.SlicesPlan(1, plan.Requires{}, plan.Affinity{})
+		p.Blocks[1].URI, p.Blocks[1].Format, p.Blocks[1].ReadOptions = "file://out.csv", "csv", &plan.ReadOptions{Delimiter: ";", Compression: compression}
+		page := "/ui/runs/" + c.WaitSucceeded(c.Submit(p).Id).Id + "/outputs/out"
+		if _, body := b.Do(http.MethodGet, page, nil); !strings.Contains(body, page+`/1?exact"`) {
+			t.Errorf("the page has no link to the exact file:\n%s", body)
+		}
+		for query, want := range map[string]string{"": escaped, "?exact": stored} {
+			if _, body := b.Do(http.MethodGet, page+"/1"+query, nil); body != want {
+				t.Errorf("compression %q, query %q: got %q, want %q", compression, query, body, want)
+			}
+		}
 	}
 }

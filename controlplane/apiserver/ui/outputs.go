@@ -3,29 +3,20 @@ package ui
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"mime"
 	"net/http"
-	"net/url"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/data/firstrows"
-	"github.com/runink/runink/internal/data/spreadsheet"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/overview"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/units"
 )
 
@@ -52,11 +43,6 @@ func sinkOf(run *v1.Run, o *v1.RunOutput) *v1.RunBlock {
 		}
 	}
 	return nil
-}
-
-// plainCSV reports whether each part of a sink is a plain CSV file that a spreadsheet can open.
-func plainCSV(sink *v1.RunBlock) bool {
-	return sink.GetFormat() == "csv" && sink.GetCompression() == "" && !sink.GetPartitioned() && !sink.GetConnector()
 }
 
 // showOutput shows an output's parts and its first rows.
@@ -167,113 +153,10 @@ const headBytes = sampleBytes + 16<<10
 func (p *Pages) head(ctx context.Context, run string, part *v1.OutputPart, s *sample) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.o.Call)
 	defer cancel() // also cancels the rest of the stream
-	var b bytes.Buffer
-	err := p.download(ctx, run, part, sampleRows, func(m *v1.DownloadBlobResponse) error {
-		s.masked = m.GetMaskedColumns()
-		b.Write(m.GetData())
-		if b.Len() >= headBytes {
-			return io.EOF
-		}
-		return nil
-	})
-	return b.Bytes()[:min(b.Len(), headBytes)], err
-}
-
-// download calls onChunk for each chunk of a part, and stops early if onChunk returns io.EOF. A viewer may receive a
-// masked copy. maxRows limits the number of rows in that copy, and 0 means no limit.
-func (p *Pages) download(ctx context.Context, run string, part *v1.OutputPart, maxRows int64, onChunk func(*v1.DownloadBlobResponse) error) error {
-	s, err := p.blobs.Download(ctx, &v1.DownloadBlobRequest{Digest: part.GetDigest(), Run: run, AcceptMasked: true, MaxRows: maxRows})
-	for err == nil {
-		var m *v1.DownloadBlobResponse
-		if m, err = s.Recv(); err == nil {
-			err = onChunk(m)
-		}
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return rpcError("read output", err)
-}
-
-// sendPart sends a part as a file download.
-func (p *Pages) sendPart(w http.ResponseWriter, r *http.Request, s *session) error {
-	run, o, err := p.outputOf(r, s)
+	content, err := p.openPart(ctx, run, part, sampleRows)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	n, err := strconv.Atoi(r.PathValue("part"))
-	if err != nil || n < 1 || n > len(o.GetParts()) {
-		return errs.E(errs.NotFound, "", "output %s has %d parts; part %q does not exist", o.GetBlock(), len(o.GetParts()), r.PathValue("part"))
-	}
-	part := o.GetParts()[n-1]
-	var dst io.Writer = w
-	var sheet *spreadsheet.Writer
-	if sink := sinkOf(run, o); r.URL.Query().Has("spreadsheet") {
-		if !plainCSV(sink) {
-			return errs.E(errs.Invalid, "", "output %s is not a plain CSV file", o.GetBlock()).WithHint("download the original file and import its cells as text")
-		}
-		sheet = spreadsheet.NewWriter(w, cmp.Or(sink.GetDelimiter(), ",")[0])
-		dst = sheet
-	}
-	rc := http.NewResponseController(w)
-	started := false
-	err = p.download(s.ctx, run.GetId(), part, 0, func(m *v1.DownloadBlobResponse) error {
-		if !started {
-			started = true
-			h := w.Header()
-			h.Set("Content-Type", "application/octet-stream")
-			name := fileName(o, n)
-			if len(m.GetMaskedColumns()) > 0 {
-				name = "masked-" + name
-			} else if sheet == nil {
-				h.Set("Content-Length", strconv.FormatInt(part.GetBytes(), 10))
-			}
-			h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
-		}
-		if err := rc.SetWriteDeadline(time.Now().Add(p.o.Write)); err != nil {
-			return errs.E(errs.Internal, "send output", "%w", err)
-		}
-		_, err := dst.Write(m.GetData())
-		return err
-	})
-	if err == nil && sheet != nil {
-		err = sheet.Close()
-	}
-	if err != nil && started {
-		panic(http.ErrAbortHandler) // abort, so that the browser sees that the file is incomplete
-	}
-	return err
-}
-
-// fileName returns the name under which a part is saved: the output's file name, plus the part number if there are
-// several parts.
-func fileName(o *v1.RunOutput, part int) string {
-	_, uriPath, _ := strings.Cut(o.GetUri(), "://") // everything after the scheme is a path; there is no host
-	uriPath, _, _ = strings.Cut(uriPath, "?")
-	name := path.Base(uriPath)
-	if name == "." || name == "/" {
-		name = o.GetBlock()
-	} else if strings.HasPrefix(o.GetUri(), plan.TableScheme) {
-		name += ".parquet"
-	}
-	if len(o.GetParts()) == 1 {
-		return name
-	}
-	ext := path.Ext(name)
-	return fmt.Sprintf("%s-%d%s", strings.TrimSuffix(name, ext), part, ext)
-}
-
-func partList(run *v1.Run, o *v1.RunOutput) g.Node {
-	var items g.Group
-	plain := plainCSV(sinkOf(run, o))
-	for i, part := range o.GetParts() {
-		href := fmt.Sprintf("%s/outputs/%s/%d", runURL(run.GetId()), url.PathEscape(o.GetBlock()), i+1)
-		items = append(items, h.Li(h.A(h.Href(href), g.Attr("download"), g.Text(fileName(o, i+1))), g.Text(", "+rowCount(part.GetRows())+", "+units.HumanSize(part.GetBytes())),
-			g.If(plain, g.Group{g.Text("; "), h.A(h.Href(href+"?spreadsheet"), g.Attr("download"), g.Text("for a spreadsheet"))})))
-	}
-	return g.Group{
-		h.H2(g.Text("Download")), h.Ul(items),
-		g.If(plain, mutedText("Spreadsheets evaluate a cell that begins with `=`, `+`, `-` or `@` as a formula. In the spreadsheet version of the file, such cells are prefixed with an apostrophe.")),
-		mutedText("In a terminal: `runink artifact get " + run.GetId() + "/" + o.GetBlock() + "`"),
-	}
+	s.masked = content.masked
+	return io.ReadAll(io.LimitReader(content, headBytes))
 }

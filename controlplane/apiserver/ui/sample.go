@@ -41,7 +41,7 @@ func isText(format string) bool { return format == "csv" || format == "json" || 
 
 // read adds rows from head, which holds at most the first sampleBytes of a part and may end in the middle of a row.
 func (s *sample) read(sink *v1.RunBlock, head []byte) error {
-	text, err := decompress(sink.GetCompression(), head)
+	text, err := decompressHead(sink.GetCompression(), head)
 	if err != nil && (len(head) < sampleBytes || len(text) == 0) {
 		return err
 	}
@@ -68,25 +68,6 @@ func (s *sample) add(t firstrows.Table) {
 		}
 		s.rows = append(s.rows, row)
 	}
-}
-
-func decompress(compression string, data []byte) ([]byte, error) {
-	switch compression {
-	case "gzip":
-		r, err := gzip.NewReader(bytes.NewReader(data))
-		if err != nil {
-			return nil, err
-		}
-		return io.ReadAll(io.LimitReader(r, sampleBytes))
-	case "zstd":
-		r, err := zstd.NewReader(bytes.NewReader(data), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(sampleWindow))
-		if err != nil {
-			return nil, err
-		}
-		defer r.Close()
-		return io.ReadAll(io.LimitReader(r, sampleBytes))
-	}
-	return data, nil
 }
 
 func (s *sample) readCSV(text []byte, delimiter rune, complete bool) (err error) {
@@ -185,4 +166,27 @@ func (s *sample) html(head func(column string) g.Node) g.Node {
 			}))
 		})),
 		g.If(len(columns) < len(s.columns), mutedText(fmt.Sprintf("Only the first %d columns are shown.", sampleColumns))))
+}
+
+func decompressHead(compression string, head []byte) ([]byte, error) {
+	text, err := decompressor(compression, bytes.NewReader(head))
+	if err != nil {
+		return nil, err
+	}
+	defer text.Close()
+	return io.ReadAll(io.LimitReader(text, sampleBytes))
+}
+
+func decompressor(compression string, r io.Reader) (io.ReadCloser, error) {
+	switch compression {
+	case "gzip":
+		return gzip.NewReader(r)
+	case "zstd":
+		text, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(sampleWindow))
+		if err != nil {
+			return nil, err
+		}
+		return text.IOReadCloser(), nil
+	}
+	return io.NopCloser(r), nil
 }
