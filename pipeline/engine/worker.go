@@ -136,7 +136,7 @@ func (w *worker) push(e *edge, rows *vector.Batch) error {
 			return err
 		}
 	}
-	return w.send(e, sent)
+	return sent.InPieces((*vector.Batch).CheckColumns, func(piece *vector.Batch) error { return w.send(e, piece) })
 }
 
 // send encodes rows as a frame for the edge's exit. The rows must be loaded and in the edge's schema.
@@ -171,11 +171,16 @@ func (w *worker) deliver(e *edge, sent *vector.Batch) (err error) {
 	if e.capture > 0 {
 		return w.capture(e, rows)
 	}
-	if op, ok := b.Op.(operator.Deferrer); !ok || !op.Defers(e.Input) {
+	receive := func(rows *vector.Batch) error { return w.instance(b).receive(e.Input, rows) }
+	if op, ok := b.Op.(operator.Deferrer); ok && op.Defers(e.Input) {
+		w.enter(b)
+		err = receive(rows)
+	} else {
 		rows.Load(rows, nil)
+		w.enter(b)
+		err = rows.InPieces((*vector.Batch).CheckColumns, receive)
 	}
-	w.enter(b)
-	if err = w.instance(b).receive(e.Input, rows); err == nil { // on an error, b stays current so that the error names it
+	if err == nil { // on an error, b stays current so that the error names it
 		w.enter(caller)
 	}
 	return err

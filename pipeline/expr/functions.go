@@ -39,6 +39,8 @@ type Form struct {
 	AcceptsInfinity bool
 	// ByDay is true if Call maps a time to an integer that depends only on its day in UTC.
 	ByDay bool
+	// FailsOnlyAtLimit is true if the only error of Call is ops.ErrTooLarge. The optimizer may then move or omit the call.
+	FailsOnlyAtLimit bool
 }
 
 // Name returns the function's name.
@@ -92,7 +94,7 @@ func (f *Form) Signature() Signature {
 	s := Signature{Result: parameters[t.Out(0)].Kind, Nullable: t.NumOut() == 2}
 	for i := range t.NumIn() {
 		if in := t.In(i); in == reflect.TypeFor[*error]() {
-			s.CanFail = true
+			s.CanFail = !f.FailsOnlyAtLimit
 		} else {
 			s.Args = append(s.Args, parameters[in])
 		}
@@ -133,7 +135,7 @@ var functions = []Function{
 		[]Example{{`splitPart("a/b/c", "/", 0)`, `"a"`}, {`splitPart("a/b/c", "/", -1)`, `"c"`}},
 		[]Form{{Call: ops.SplitPart}},
 	},
-	{groupText, "replace(text, old, new)", "the text with every occurrence of `old` replaced by `new`", []Example{{`replace("1 234 567", " ", "")`, `"1234567"`}}, []Form{{Call: strings.ReplaceAll}}},
+	{groupText, "replace(text, old, new)", "the text with every occurrence of `old` replaced by `new`", []Example{{`replace("1 234 567", " ", "")`, `"1234567"`}}, []Form{{Call: ops.Replace, FailsOnlyAtLimit: true}}},
 	{groupText, "padLeft(text, width, fill)", "the text padded on the left with `fill` to `width` characters, at most 10,000", []Example{{`padLeft("42", 5, "0")`, `"00042"`}}, []Form{{Call: ops.PadLeft}}},
 	{groupText, "padRight(text, width, fill)", "like `padLeft`, but padded on the right", []Example{{`padRight("42", 5, ".")`, `"42..."`}}, []Form{{Call: ops.PadRight}}},
 	{
@@ -144,7 +146,7 @@ var functions = []Function{
 	{
 		groupText, "replacePattern(text, pattern, new)", "the text with every match of the pattern replaced. In `new`, `$1` is the first capture group and `$0` is the whole match",
 		[]Example{{`replacePattern("31.12.2024", "([0-9]+)[.]([0-9]+)[.]([0-9]+)", "$3-$2-$1")`, `"2024-12-31"`}, {`replacePattern("a1b22", "[0-9]+", "$0x")`, `"a1xb22x"`}},
-		[]Form{{Call: ops.ReplacePattern}},
+		[]Form{{Call: ops.ReplacePattern, FailsOnlyAtLimit: true}},
 	},
 
 	{groupNumber, "abs(x)", "absolute value", []Example{{`abs(-3)`, `3`}, {`abs(-1.5)`, `1.5`}}, []Form{{Call: ops.AbsInt, Wide: ops.AbsWide}, {Call: math.Abs}}},

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -221,3 +222,15 @@ var ErrEmpty = errors.New("the file is empty")
 
 // ErrShort is returned if the head is too short to determine how to read the file.
 var ErrShort = errors.New("the start of the file does not contain the complete header")
+
+// MaxColumns limits the columns of a file whose schema is inferred. Each column has buffers in every step.
+const MaxColumns = 20_000
+
+// CheckWidth returns an error if a file has more than MaxColumns columns.
+func CheckWidth(columns int) error {
+	if columns <= MaxColumns {
+		return nil
+	}
+	return errs.E(errs.Exhausted, "read the columns", "the file has more than %d columns, which is the limit", MaxColumns).
+		WithHint("write the file with one row for each value, or name the columns that you need in a @contract")
+}

@@ -18,6 +18,9 @@ func (t *Table) sampleCSV(head format.Head, cols *columns, rows int) error {
 	if err != nil {
 		return err
 	}
+	if err := format.CheckWidth(len(detected.Names)); err != nil {
+		return err
+	}
 	t.noteHeader(head, detected)
 	names := csv.UniqueNames(detected.Names)
 	t.header = names

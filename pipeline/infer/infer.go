@@ -344,6 +344,9 @@ func Columnar(def *format.Def, file io.ReaderAt, size int64, opts plan.ReadOptio
 	if err != nil {
 		return nil, err
 	}
+	if err := format.CheckWidth(len(inspected.Fields)); err != nil {
+		return nil, err
+	}
 	return withSchema(inspected, def.Name, opts), nil
 }
 
@@ -412,6 +415,9 @@ func (t *Table) sampleJSON(head format.Head, jsonFormat format.Format[*jsonl.Tab
 			col := nextCol
 			if col == len(cols.list) || cols.list[col].name != string(s.Key()) {
 				col = cols.indexOf(string(s.Key()))
+				if err := format.CheckWidth(len(cols.list)); err != nil {
+					return err
+				}
 			}
 			nextCol = col + 1
 			if v := s.Raw(); v != nil {

@@ -59,19 +59,24 @@ func (c *Compute) Worker(int, int) Push {
 		scope            eval.Scope
 		result, filtered vector.Batch
 		values           []eval.Value
+		rows             []int32
 	)
 	for _, column := range c.Columns {
 		values = append(values, column.Value())
 	}
-	return func(in *vector.Batch, out Output) error {
-		rows := scope.Begin(in)
+	evaluate := func(in *vector.Batch) {
+		rows = scope.Begin(in)
 		c.Apply(&result, in)
 		for i, value := range values {
 			result.Cols[c.Columns[i].Column] = value(&scope, rows)
 		}
-		if err := RejectEach(out, in, scope.Errors()); err != nil {
-			return err
-		}
-		return out.Emit(filtered.Keep(&result, scope.ValidRows(rows), nil))
+	}
+	return func(in *vector.Batch, out Output) error {
+		return in.InPieces(evaluate, func(in *vector.Batch) error {
+			if err := RejectEach(out, in, scope.Errors()); err != nil {
+				return err
+			}
+			return out.Emit(filtered.Keep(&result, scope.ValidRows(rows), nil))
+		})
 	}
 }

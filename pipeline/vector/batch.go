@@ -18,8 +18,9 @@ type Batch struct {
 	From  *Origins
 	Index []int32
 
-	ownedCols []*Vector
-	index     []int32
+	ownedCols   []*Vector
+	index       []int32
+	isDivisible bool // see Fits
 }
 
 // Origins describes a group of records that a root block read together. Steps pass the Origins on unchanged, so

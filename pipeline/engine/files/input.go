@@ -133,6 +133,7 @@ func (in *Input) ReportNotes(n FileNotes) {
 	notes := slicesx.Without(n.Notes, func(note string) bool {
 		return slices.Contains(in.reported, note) || slices.Contains(in.ShownWarnings, note)
 	})
+	notes = notes[:min(len(notes), maxNotes-len(in.reported))]
 	if len(notes) == 0 || in.Note == nil {
 		return
 	}

@@ -138,17 +138,17 @@ func liftReturning[R any](f any, c callSite) Value {
 	case func(*error, string, ops.Layout) R:
 		layout := literalArg[ops.Layout](c.n.Args[1])
 		return lift1(c.args[0], c.kind, func(e *error, s string) R { return f(e, s, layout) }, false)
-	case func(string, string, string) R:
-		return liftTernary(c, f)
+	case func(*error, string, string, string) R:
+		return lift3(c.args[0], c.args[1], c.args[2], c.kind, f)
 	case func(string, string, int64) R:
 		return liftTernary(c, f)
 	case func(string, int64, int64) R:
 		return liftTernary(c, f)
 	case func(*error, string, int64, string) R:
 		return lift3(c.args[0], c.args[1], c.args[2], c.kind, f)
-	case func(string, *ops.Finder, ops.Template) R:
-		template := literalArg[ops.Template](c.n.Args[2])
-		return liftWithLiteral(c, func(s string, re *ops.Finder) R { return f(s, re, template) })
+	case func(*error, string, *ops.Finder, ops.Template) R:
+		re, template := literalArg[*ops.Finder](c.n.Args[1]), literalArg[ops.Template](c.n.Args[2])
+		return lift1(c.args[0], c.kind, func(e *error, s string) R { return f(e, s, re, template) }, false)
 	}
 	return liftReturningOptional[R](f, c)
 }

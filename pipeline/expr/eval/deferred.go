@@ -76,10 +76,12 @@ func testByDictionary(column int, t Test) Test {
 			entries.Reset(len(s.batch.Cols), d.Len())
 			entries.Own(column).Entries(v)
 			dictionary, entryMatches = d.Dictionary, vector.Grown(entryMatches[:0], d.Len())
-			for _, entry := range t(&scope, scope.Begin(&entries)) {
-				entryMatches[entry] = 1
-			}
-			if scope.failedRows > 0 {
+			fits := entries.Fits(func(b *vector.Batch) {
+				for _, entry := range t(&scope, scope.Begin(b)) {
+					entryMatches[entry] = 1
+				}
+			})
+			if !fits || scope.failedRows > 0 {
 				entryMatches = entryMatches[:0]
 			}
 		}

@@ -38,7 +38,8 @@ func (c *Compiler) DeferredByDictionary(n *expr.Node, value Value) Value {
 		if rowsToWait -= len(rows); results == nil && rowsToWait < 0 {
 			entries.Reset(len(s.batch.Cols), d.Len())
 			entries.Own(column).Entries(v)
-			if all := value(&scope, scope.Begin(&entries)); scope.failedRows == 0 {
+			var all *vector.Vector
+			if entries.Fits(func(b *vector.Batch) { all = value(&scope, scope.Begin(b)) }) && scope.failedRows == 0 {
 				results = &vector.Vector{}
 				results.Append(all, nil)
 			}

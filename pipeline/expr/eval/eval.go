@@ -85,6 +85,7 @@ type Compiler struct {
 	shared           []*sharedValue // of the enclosing expr.SQLLet
 	variables        []vector.Kind  // of the enclosing lambda
 	inDictionaryTest bool           // the current test is nested in a test that testByDictionary already wraps
+	isInText         bool           // the current value is an operand of a text
 }
 
 func kindOf(n *expr.Node) vector.Kind {
@@ -101,13 +102,32 @@ func kindOf(n *expr.Node) vector.Kind {
 
 // Value compiles an expression. Unless allowNull is set, a null result is a row error.
 func (c *Compiler) Value(n *expr.Node, allowNull bool) Value {
+	var value Value
 	if constant := c.constant(n); constant != nil {
-		return broadcast(constant)
+		value = broadcast(constant)
+	} else {
+		value = c.value(n, allowNull && n.Nullable)
 	}
-	return c.value(n, allowNull && n.Nullable)
+	if c.isInText && kindOf(n) == vector.Text {
+		return checkText(value)
+	}
+	return value
+}
+
+// checkText has a batch divided before a function copies an argument's long values.
+func checkText(value Value) Value {
+	return func(s *Scope, rows []int32) *vector.Vector {
+		v := value(s, rows)
+		if len(rows) > 0 {
+			s.batch.CheckText(v.TextSize(rows))
+		}
+		return v
+	}
 }
 
 func (c *Compiler) value(n *expr.Node, allowNull bool) Value {
+	defer func(outer bool) { c.isInText = outer }(c.isInText)
+	c.isInText = kindOf(n) == vector.Text
 	switch n.Op {
 	case expr.OpField:
 		return rejectNulls(Column(c.field(n)), allowNull || !n.Nullable, n.Name)

@@ -90,10 +90,11 @@ type result[T any] struct {
 	out    vector.Vector
 	values []T
 	err    error
+	size   int // of the strings in values
 }
 
 func (r *result[T]) begin(s *Scope) []T {
-	r.values = vector.Sized(r.values, s.batch.Len)
+	r.values, r.size = vector.Sized(r.values, s.batch.Len), 0
 	return r.values
 }
 
@@ -102,6 +103,14 @@ func (r *result[T]) check(s *Scope, row int32) {
 	if r.err != nil {
 		s.Fail(row, r.err)
 		r.err = nil
+	}
+}
+
+// checkText has the batch divided if the results up to a row are long.
+func (r *result[T]) checkText(s *Scope, row int32) {
+	if text, ok := any(&r.values[row]).(*string); ok {
+		r.size += len(*text)
+		s.batch.CheckText(r.size)
 	}
 }
 
@@ -181,6 +190,9 @@ func lift1[A, R any](a Value, kind vector.Kind, f func(*error, A) R, propagateNu
 		for _, i := range rows {
 			out[i] = f(&r.err, x[i])
 			r.check(s, i)
+			if kind == vector.Text {
+				r.checkText(s, i)
+			}
 		}
 		return passNulls(r.end(s, rows), v)
 	}
@@ -212,6 +224,7 @@ func lift3[A, B, C, R any](a, b, c Value, kind vector.Kind, f func(*error, A, B,
 		for _, i := range rows {
 			out[i] = f(&r.err, x[i], y[i], z[i])
 			r.check(s, i)
+			r.checkText(s, i)
 		}
 		return r.end(s, rows)
 	}

@@ -44,6 +44,7 @@ func applyFunc(f *sqlfn.Func, n *expr.Node, args []Value) Value {
 	call := &sqlfn.Call{Args: make([]*vector.Vector, len(args))}
 	buffers := make([][]int32, len(args))
 	return func(s *Scope, rows []int32) *vector.Vector {
+		call.Batch = s.batch
 		call.Out.Reset(kind, s.batch.Len)
 		clear(call.Out.N)
 		for i, a := range args {

@@ -96,6 +96,7 @@ func (c *typedCall) value(s *Scope, rows []int32) *vector.Vector {
 		if s.hasFailed(row) { // Its arguments are undefined.
 			continue
 		}
+		s.batch.CheckText(len(c.out.Data))
 		if err := c.compute(int(row)); err != nil {
 			s.Fail(row, err)
 		}

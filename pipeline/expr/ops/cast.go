@@ -20,7 +20,7 @@ import (
 // failConversion records the error for a value that cannot be converted.
 func failConversion(e *error, v any, target string) {
 	if s, ok := v.(string); ok {
-		v = strconv.Quote(s)
+		v = fmt.Sprintf("%.100q", s)
 	}
 	fail(e, fmt.Errorf("%w %v to %s", ErrConvert, v, target))
 }

@@ -81,7 +81,7 @@ func DecimalOf(e *error, f float64, digits int64) int64 {
 func DecimalOfString(e *error, s string, digits int64) int64 {
 	n, err := text.Decimal(toJSONNumber(s), int(digits))
 	if err != nil {
-		fail(e, fmt.Errorf("%w %q to a decimal: %w", ErrConvert, s, err))
+		fail(e, fmt.Errorf("%w %.100q to a decimal: %w", ErrConvert, s, err))
 	}
 	return n
 }

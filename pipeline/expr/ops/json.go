@@ -93,7 +93,7 @@ func Split(s, sep string) sdk.JSON {
 func JSONOfString(e *error, s string) sdk.JSON {
 	var compact bytes.Buffer
 	if json.Compact(&compact, []byte(s)) != nil || compact.String() == "null" || !utf8.ValidString(s) {
-		fail(e, fmt.Errorf("%w %q to JSON: %w", ErrConvert, s, errors.New("invalid JSON value")))
+		fail(e, fmt.Errorf("%w %.100q to JSON: %w", ErrConvert, s, errors.New("invalid JSON value")))
 		return ""
 	}
 	return sdk.JSON(compact.String())

@@ -35,7 +35,7 @@ func checkPattern(t rapid.TB, pattern string, texts ...string) {
 	}
 	for _, text := range texts {
 		const template = "<${0}|${1}>"
-		got := fmt.Sprint(m.MatchString(text), f.Find(text)) + ReplacePattern(text, f, template)
+		got := fmt.Sprint(m.MatchString(text), f.Find(text)) + ReplacePattern(new(error), text, f, template)
 		if want := fmt.Sprint(re.MatchString(text), re.FindStringSubmatchIndex(text)) + re.ReplaceAllString(text, template); got != want {
 			t.Fatalf("%q in %q: got %q, want %q", pattern, text, got, want)
 		}

@@ -118,7 +118,7 @@ func IntOf(e *error, f float64) int64 {
 func IntOfString(e *error, s string) int64 {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil {
-		fail(e, fmt.Errorf("%w %q to an integer", ErrConvert, s))
+		fail(e, fmt.Errorf("%w %.100q to an integer", ErrConvert, s))
 	}
 	return n
 }
@@ -127,7 +127,7 @@ func IntOfString(e *error, s string) int64 {
 func FloatOfString(e *error, s string) float64 {
 	f, err := strconv.ParseFloat(s, 64)
 	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
-		fail(e, fmt.Errorf("%w %q to a number", ErrConvert, s))
+		fail(e, fmt.Errorf("%w %.100q to a number", ErrConvert, s))
 		return 0
 	}
 	return f

@@ -132,13 +132,28 @@ func ExtractGroup(s string, f *Finder, group Group) (string, bool) {
 	return "", false
 }
 
+// Replace replaces each occurrence of a text.
+func Replace(e *error, s, old, replacement string) string {
+	if growth := len(replacement) - len(old); growth > 0 {
+		if err := CheckSize(int64(strings.Count(s, old)), growth); err != nil {
+			fail(e, err)
+			return ""
+		}
+	}
+	return strings.ReplaceAll(s, old, replacement)
+}
+
 // ReplacePattern replaces each match of a pattern.
-func ReplacePattern(s string, f *Finder, template Template) string {
+func ReplacePattern(e *error, s string, f *Finder, template Template) string {
 	var out []byte
-	end := 0
+	end, references := 0, strings.Count(string(template), "$")
 	for match := range f.All(s) {
 		if out == nil {
 			out = make([]byte, 0, len(s)+len(template))
+		}
+		if err := CheckSize(1, len(out)-end+len(template)+references*(match[1]-match[0])); err != nil {
+			fail(e, err)
+			return ""
 		}
 		out, end = f.re.ExpandString(append(out, s[end:match[0]]...), string(template), s, match), match[1]
 	}

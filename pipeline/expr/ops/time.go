@@ -102,7 +102,7 @@ func TimeOf(e *error, s string) time.Time { return TimeFromText(e, s, 0) }
 func TimeOfLayout(e *error, s string, layout Layout) time.Time {
 	t, err := text.Time([]byte(s), string(layout))
 	if err != nil {
-		fail(e, fmt.Errorf("%w %q to a time: %w", ErrConvert, s, err))
+		fail(e, fmt.Errorf("%w %.100q to a time: %w", ErrConvert, s, err))
 	}
 	return t
 }

@@ -53,7 +53,7 @@ func WideOf(e *error, f float64, digits int64) *big.Int {
 func WideOfString(e *error, s string, digits int64) *big.Int {
 	n, err := text.WideDecimal(toJSONNumber(s), int(digits))
 	if err != nil {
-		fail(e, fmt.Errorf("%w %q to a decimal: %w", ErrConvert, s, err))
+		fail(e, fmt.Errorf("%w %.100q to a decimal: %w", ErrConvert, s, err))
 	}
 	return n.Big(new(big.Int))
 }

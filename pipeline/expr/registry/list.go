@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/ops"
 )
 
 func addLists(t table) {
@@ -158,18 +159,13 @@ func removeElements(a *Args) (types.Value, error) {
 }
 
 func repeat[T any](items []T, count int64) ([]T, error) {
-	if len(items) > 0 && count > int64(maxGenerated/len(items)) {
-		return nil, errTooLarge
+	if err := ops.CheckSize(count, len(items)*elementSize); err != nil {
+		return nil, err
 	}
 	return slices.Repeat(items, int(max(count, 0))), nil
 }
 
 func repeatList(a *Args) (types.Value, error) { return repeat(a.list(0), a.int(1)) }
-
-// maxRepeatedBytes limits a result that has many copies of one value.
-const maxRepeatedBytes = 16 << 20
-
-var errTooLong = fmt.Errorf("the result would have more than %d MiB", maxRepeatedBytes>>20)
 
 // bounded checks the size of a list whose elements share their memory, before the list is stored.
 func bounded(apply Kernel) Kernel {
@@ -181,8 +177,8 @@ func bounded(apply Kernel) Kernel {
 		size := 0
 		for _, element := range v.([]types.Value) {
 			size += len(a.Result.Element().Format(element))
-			if size > maxRepeatedBytes {
-				return nil, errTooLong
+			if err := ops.CheckSize(1, size); err != nil {
+				return nil, err
 			}
 		}
 		return v, nil
@@ -268,8 +264,8 @@ func intersect(a *Args) (types.Value, error) {
 }
 
 func joinElements(a *Args) (types.Value, error) {
-	if len(a.list(0))*len(a.text(1)) > maxRepeatedBytes {
-		return nil, errTooLong
+	if err := ops.CheckSize(int64(len(a.list(0))), len(a.text(1))); err != nil {
+		return nil, err
 	}
 	var texts []string
 	for _, v := range withoutNulls(a.list(0)) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/ops"
 )
 
 // InPostgres is the prefix of the overloads that replace those of the same name in PostgreSQL's dialect.
@@ -139,8 +140,8 @@ func arrayToString(a *Args) (types.Value, error) {
 		elements = flatten(elements)
 	}
 	forNull, hasNulls := elementAt(a.Values, 3).(string)
-	if len(elements)*(len(a.text(1))+len(forNull)) > maxRepeatedBytes {
-		return nil, errTooLong
+	if err := ops.CheckSize(int64(len(elements)), len(a.text(1))+len(forNull)); err != nil {
+		return nil, err
 	}
 	var texts []string
 	for _, v := range elements {

@@ -164,10 +164,8 @@ func (a *Args) exact(n *big.Int) (types.Value, error) {
 	return v, nil
 }
 
-// maxGenerated limits the elements or characters that a function makes out of small arguments.
-const maxGenerated = 1 << 20
-
-var errTooLarge = fmt.Errorf("the result would have more than %d elements or characters", maxGenerated)
+// elementSize is what an element of a list counts towards ops.MaxGenerated. It is a Go value, and is then converted to text.
+const elementSize = 128
 
 // typeOf returns the type that a Go type stands for in the functions below.
 func typeOf[T any]() types.Type {

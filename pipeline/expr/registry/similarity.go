@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/runink/runink/internal/slicesx"
+	"github.com/runink/runink/pipeline/expr/ops"
 )
 
 // These functions compare bytes, as DuckDB's do.
@@ -83,7 +84,7 @@ func jaroWinkler(a, b string) float64 {
 
 // damerauLevenshtein is the algorithm of Lowrance and Wagner (1975).
 func damerauLevenshtein(a, b string) (int64, error) {
-	if (len(a)+1)*(len(b)+1) > maxGenerated {
+	if ops.CheckSize(int64(len(a)+1), (len(b)+1)*elementSize) != nil {
 		return 0, errors.New("the texts are too long for damerau_levenshtein")
 	}
 	distance := make([][]int, len(a)+1)

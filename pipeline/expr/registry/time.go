@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/types"
+	"github.com/runink/runink/pipeline/expr/ops"
 )
 
 func addTimes(t table) {
@@ -129,8 +130,8 @@ func series(includesEnd bool) Kernel {
 		direction := types.Interval.Compare(step, types.Span{})
 		var times []types.Value
 		for t := a.time(0); end.Compare(t) == direction || includesEnd && t.Equal(end); {
-			if len(times) == maxGenerated {
-				return nil, errTooLarge
+			if err := ops.CheckSize(int64(len(times)+1), elementSize); err != nil {
+				return nil, err
 			}
 			times = append(times, t)
 			next, err := step.AddTo(t)

@@ -38,7 +38,7 @@ func conversions() map[string]*Func {
 	}
 }
 
-func (c *Call) cannotConvert(to string) { c.fail("%w %q to %s", ops.ErrConvert, c.text(0), to) }
+func (c *Call) cannotConvert(to string) { c.fail("%w %.100q to %s", ops.ErrConvert, c.text(0), to) }
 
 // WithoutOffset removes the UTC offset from the text of a timestamp. SQL ignores it for a type without a time zone.
 func WithoutOffset(timestamp string) string {
@@ -169,7 +169,7 @@ func toMemberTime(c *Call) {
 func toExactDate(c *Call) {
 	t, err := text.NestedTime([]byte(c.text(0)), time.DateOnly)
 	if err != nil {
-		c.err = fmt.Errorf("%w %q to a time: %w", ops.ErrConvert, c.text(0), err)
+		c.err = fmt.Errorf("%w %.100q to a time: %w", ops.ErrConvert, c.text(0), err)
 	}
 	c.setTime(t)
 }

@@ -32,7 +32,7 @@ func (c *Call) values(arg int) []string {
 func (c *Call) number(element string) float64 {
 	f, err := strconv.ParseFloat(unquoted(element), 64)
 	if err != nil {
-		c.fail("%w %q to a number", ops.ErrConvert, element)
+		c.fail("%w %.100q to a number", ops.ErrConvert, element)
 	}
 	return f
 }

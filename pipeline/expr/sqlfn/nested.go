@@ -27,7 +27,7 @@ func nestedFunctions() map[string]*Func {
 		"json_keys":     {"j>j", 0, nil, jsonKeys},
 		"object":        {"j+>j", TakesNulls, nil, object},
 		"list":          {"j+>j", TakesNulls, nil, makeList},
-		"list_length":   {"j>i", 0, nil, func(c *Call) { c.setInt(int64(len(c.list(0)))) }},
+		"list_length":   {"j>i", 0, nil, listLength},
 		"list_extract":  {"ji>j", ReturnsNull, nil, listExtract},
 		"list_slice":    {"jii>j", 0, nil, listSlice},
 		"list_concat":   {"j+>j", TakesNulls, nil, listConcat},
@@ -43,6 +43,9 @@ func nestedFunctions() map[string]*Func {
 
 // listText is the data of a result, which ends with an unfinished list. A comma follows each element.
 type listText []byte
+
+// elementOverhead is the size of an empty text in a listText.
+const elementOverhead = len(`"",`)
 
 func (c *Call) beginList() listText            { return append(c.Out.Data, '[') }
 func (l listText) add(element string) listText { return append(append(l, element...), ',') }
@@ -241,9 +244,21 @@ func equalsAny(c *Call) {
 	}
 }
 
+func listLength(c *Call) {
+	var length int64
+	rawjson.Elements(c.bytes(0), func([]byte) bool {
+		length++
+		return true
+	})
+	c.setInt(length)
+}
+
 func listJoin(c *Call) {
-	out, separator := c.Out.Data, ""
-	for _, e := range c.list(0) {
+	out, separator, elements := c.Out.Data, "", c.list(0)
+	if !c.hasRoom(int64(len(elements)), len(c.text(1))) {
+		return
+	}
+	for _, e := range elements {
 		if e != "null" {
 			out, separator = append(append(out, separator...), unquoted(e)...), c.text(1)
 		}
@@ -257,7 +272,7 @@ func stringSplit(c *Call) {
 		c.setNull()
 	case c.isNull(1) || c.text(0) == "":
 		c.setList(out.addText(c.text(0)))
-	default:
+	case c.hasRoom(int64(strings.Count(c.text(0), c.text(1))), elementOverhead):
 		for part := range strings.SplitSeq(c.text(0), c.text(1)) {
 			out = out.addText(part)
 		}
@@ -292,12 +307,17 @@ func series(c *Call) {
 	out, end, step := c.beginList(), c.int(1), c.int(2)
 	if step == 0 {
 		c.fail("the step of a series must not be 0")
+		return
+	}
+	start := c.int(0)
+	count := min(max((float64(end)-float64(start))/float64(step), 0), ops.MaxGenerated)
+	digits := max(len(strconv.FormatInt(start, 10)), len(strconv.FormatInt(end, 10)))
+	if !c.hasRoom(int64(count), digits+len(",")) {
+		return
 	}
 	var overflow error
-	for n := c.int(0); overflow == nil && (n == end && c.bool(3) || n != end && n < end == (step > 0)); n = ops.AddInt(&overflow, n, step) {
-		if out = out.addInt(n); !c.hasRoom(1, len(out)-len(c.Out.Data)) {
-			return
-		}
+	for n := start; overflow == nil && (n == end && c.bool(3) || n != end && n < end == (step > 0)); n = ops.AddInt(&overflow, n, step) {
+		out = out.addInt(n)
 	}
 	c.setList(out)
 }

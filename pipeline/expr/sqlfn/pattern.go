@@ -45,6 +45,8 @@ func extractAll(c *Call) {
 	s, n, out := c.text(0), c.int(2), c.beginList()
 	for match := range c.finder().All(s) {
 		switch {
+		case !c.hasRoom(1, elementOverhead):
+			return
 		case !hasGroup(match, n):
 			c.fail("the pattern has no group %d", n)
 		case match[2*n] < 0:
@@ -61,6 +63,10 @@ func replaceMatches(c *Call) {
 	s, out, end := c.text(0), c.Out.Data, 0
 	for match := range c.finder().All(s) {
 		out, end = append(out, s[end:match[0]]...), match[1]
+		references := strings.Count(c.text(2), `\`)
+		if !c.hasRoom(1, len(c.text(2))+(references-1)*(match[1]-match[0])) {
+			return
+		}
 		for rest := c.text(2); rest != ""; rest = rest[1:] {
 			switch {
 			case rest[0] != '\\':
@@ -83,6 +89,9 @@ func replaceMatches(c *Call) {
 func splitAtMatches(c *Call) {
 	s, out, end := c.text(0), c.beginList(), 0
 	for match := range c.finder().All(s) {
+		if !c.hasRoom(1, elementOverhead) {
+			return
+		}
 		if match[1] > 0 && match[0] < len(s) {
 			out, end = out.addText(s[end:match[0]]), match[1]
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -69,9 +70,12 @@ func Find(name string) *Func {
 type Call struct {
 	Args []*vector.Vector
 	Out  vector.Vector
+	// Batch has the rows. It may be divided if the results are long.
+	Batch *vector.Batch
 
-	row int
-	err error
+	row       int
+	generated int // the bytes that hasRoom has granted for the batch
+	err       error
 	// prepared is the result of Func.Prepare for the text source.
 	prepared any
 	source   string
@@ -85,6 +89,7 @@ const maxCached = 64
 // Apply sets the given rows of c.Out, whose words must be zero: a function may set nothing to return 0, false or "".
 // It calls fail for each row that has an error.
 func (f *Func) Apply(c *Call, rows []int32, fail func(row int32, err error)) {
+	c.generated = 0
 	for _, row := range rows {
 		if c.row = int(row); f.Prepare != nil && (c.prepared == nil || c.text(1) != c.source) {
 			c.prepare(f, strings.Clone(c.text(1)))
@@ -137,15 +142,22 @@ func (c *Call) setAppended(data []byte) {
 
 func (c *Call) fail(format string, args ...any) { c.err = fmt.Errorf(format, args...) }
 
-// maxGenerated limits the bytes that a function makes out of small arguments, for all rows of a batch together.
-const maxGenerated = 128 << 20
-
-// hasRoom reports whether the result may have count parts of the given size. If not, the row fails.
+// hasRoom reports whether the result may have count more parts of the given size than the arguments. If not, the row
+// fails. The rows of a batch that cannot be divided share the limit.
 func (c *Call) hasRoom(count int64, size int) bool {
-	if count > int64((maxGenerated-len(c.Out.Data))/max(size, 1)) {
-		c.fail("the result is too large: the limit is %d MiB for a batch of rows", maxGenerated>>20)
+	if c.err != nil || size <= 0 {
+		return c.err == nil
 	}
-	return c.err == nil
+	if c.err = ops.CheckSize(count, size); c.err != nil {
+		return false
+	}
+	total := c.generated + int(count)*size
+	c.Batch.CheckText(total)
+	if c.err = ops.CheckSize(1, total); c.err != nil {
+		return false
+	}
+	c.generated = total
+	return true
 }
 
 // view returns b as a string, which is valid as long as b is unchanged.

@@ -81,6 +81,9 @@ func repeat(c *Call) {
 
 func replace(c *Call) {
 	out, s, old := c.Out.Data, c.text(0), c.text(1)
+	if growth := len(c.text(2)) - len(old); growth > 0 && old != "" && !c.hasRoom(int64(strings.Count(s, old)), growth) {
+		return
+	}
 	for at := strings.Index(s, old); at >= 0 && old != ""; at = strings.Index(s, old) {
 		out, s = append(append(out, s[:at]...), c.text(2)...), s[at+len(old):]
 	}

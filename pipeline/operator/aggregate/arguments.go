@@ -37,6 +37,24 @@ func (a *argEvaluator) evaluateOrReject(in *vector.Batch, out operator.Output) (
 	return b, rows, operator.RejectEach(out, in, a.scope.Errors())
 }
 
+// inPieces is like evaluateOrReject, but divides a batch with long values. It passes each part that has rows left to use.
+func (a *argEvaluator) inPieces(in *vector.Batch, out operator.Output, use func(*vector.Batch) error) error {
+	var (
+		evaluated *vector.Batch
+		err       error
+	)
+	evaluate := func(in *vector.Batch) { evaluated, _, err = a.evaluate(in) }
+	return in.InPieces(evaluate, func(in *vector.Batch) error {
+		if err != nil {
+			return err
+		}
+		if err := operator.RejectEach(out, in, a.scope.Errors()); err != nil || evaluated.Len == 0 {
+			return err
+		}
+		return use(evaluated)
+	})
+}
+
 // evaluate is like evaluateOrReject, but leaves row errors in the scope instead of rejecting the rows.
 func (a *argEvaluator) evaluate(in *vector.Batch) (*vector.Batch, []int32, error) {
 	rows := a.scope.Begin(in)

@@ -173,13 +173,11 @@ func (g *Grouping) Worker(number, _ int) operator.Push {
 		if unpivoted != nil {
 			g.unpivotedRows.Add(int64(len(unpivoted(&scope, scope.Begin(in)))))
 		}
-		b, rows, err := a.evaluateOrReject(in, out)
-		if err != nil || len(rows) == 0 {
-			return err
-		}
-		groups, newGroupRows := t.keys.Number(b, a.keys, g.account.WorkerBytes()/4)
-		a.add(t, b, groups, newGroupRows, int64(out.Position(b.Len)))
-		return g.flushIfFull(t, &policy, b.Len)
+		return a.inPieces(in, out, func(b *vector.Batch) error {
+			groups, newGroupRows := t.keys.Number(b, a.keys, g.account.WorkerBytes()/4)
+			a.add(t, b, groups, newGroupRows, int64(out.Position(b.Len)))
+			return g.flushIfFull(t, &policy, b.Len)
+		})
 	}
 }
 

@@ -48,13 +48,16 @@ func (f *filter) Worker(int, int) operator.Push {
 	var (
 		scope    eval.Scope
 		filtered vector.Batch
+		rows     []int32
 	)
 	condition := f.Compiler(f.In(0)).Test(f.where)
+	evaluate := func(in *vector.Batch) { rows = scope.ValidRows(condition(&scope, scope.Begin(in))) }
 	return func(in *vector.Batch, out operator.Output) error {
-		rows := scope.ValidRows(condition(&scope, scope.Begin(in)))
-		if err := operator.RejectEach(out, in, scope.Errors()); err != nil {
-			return err
-		}
-		return out.Emit(filtered.Keep(in, rows, f.usedColumns))
+		return in.InPieces(evaluate, func(in *vector.Batch) error {
+			if err := operator.RejectEach(out, in, scope.Errors()); err != nil {
+				return err
+			}
+			return out.Emit(filtered.Keep(in, rows, f.usedColumns))
+		})
 	}
 }
