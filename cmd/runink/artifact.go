@@ -137,7 +137,7 @@ func fetchTo(c command, file string, fetch func(io.Writer) error) error {
 	if file == "" || file == "-" {
 		return fetch(c.OutOrStdout())
 	}
-	return files.WriteFile(c.Context(), file, files.FileModeSink, fetch)
+	return files.WriteFile(c.Context(), file, files.ModeShared, fetch)
 }
 
 // fetchFiles writes a partitioned output, which has one file per partition value, into a directory.

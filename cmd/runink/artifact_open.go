@@ -20,7 +20,7 @@ func openRejected(ctx context.Context, api *apiclient.Client, run, block, file s
 	if file == "" || file == "-" {
 		return receiveRejected(s.Recv, w)
 	}
-	return files.WriteFile(ctx, file, files.FileModeDLQ, func(w io.Writer) error { return receiveRejected(s.Recv, w) })
+	return files.WriteFile(ctx, file, files.ModePrivate, func(w io.Writer) error { return receiveRejected(s.Recv, w) })
 }
 
 func receiveRejected(recv func() (*v1.OpenRejectedResponse, error), w io.Writer) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/migrate"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/template"
 	"github.com/runink/runink/internal/units"
 	"github.com/runink/runink/pipeline/bundle"
 	"github.com/runink/runink/pipeline/compile"
@@ -301,11 +302,6 @@ type source struct {
 // sourceFiles resolves each source to an absolute path: the file given with --input, or else the source's URI
 // relative to dir. params must have a value for every parameter. A local run may also read pipes and standard input.
 func sourceFiles(p *plan.Plan, dir string, params, inputFiles map[string]string, local bool) ([]source, error) {
-	var values []string
-	for k, v := range params {
-		values = append(values, "${"+k+"}", v)
-	}
-	expand := strings.NewReplacer(values...)
 	var out []source
 	for _, b := range p.Blocks {
 		if b.Kind != plan.KindSource {
@@ -321,7 +317,10 @@ func sourceFiles(p *plan.Plan, dir string, params, inputFiles map[string]string,
 				WithField("--input").WithHint(`convert the file with: runink sql "FROM read('%s')" --out input.%s`, path, b.Format)
 		}
 		if !ok {
-			uri := expand.Replace(b.URI)
+			uri, err := template.URI(b.URI, params)
+			if err != nil {
+				return nil, err
+			}
 			if uri == "-" && local {
 				path = uri
 			}

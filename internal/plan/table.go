@@ -17,6 +17,8 @@ type TableOptions struct {
 	// SkipsPadding makes a source skip the lines at the end of a CSV file that have only separators. It requires plan
 	// version 6.
 	SkipsPadding bool `json:"skips_padding,omitempty"`
+	// EscapesFormulas makes a CSV sink escape the cells that a spreadsheet would evaluate. It requires plan version 6.
+	EscapesFormulas bool `json:"escapes_formulas,omitempty"`
 	// PartitionColumns restricts ReadOptions.Partitions to these columns, unless it is empty. It requires plan version 6.
 	PartitionColumns []string `json:"partition_columns,omitempty"`
 	// Types holds the types that the source declares, by column name. They override the inferred types.

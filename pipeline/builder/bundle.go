@@ -69,7 +69,7 @@ func BundleWithFiles(ctx context.Context, p *plan.Plan, dir string, stepFiles fs
 			return "", errs.Wrap(op, err)
 		}
 	}
-	err = files.WriteFile(ctx, path, files.FileModeSink, func(w io.Writer) (err error) {
+	err = files.WriteFile(ctx, path, files.ModeShared, func(w io.Writer) (err error) {
 		digest, err = bundle.Write(w, c)
 		return err
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/internal/template"
 	"github.com/runink/runink/pipeline/engine/files"
 )
 
@@ -164,6 +165,6 @@ func (e *probeEnv) Param(name string) any {
 	return value
 }
 
-func (e *probeEnv) Expand(s string) (string, error) { return files.Expand(s, e.values) }
+func (e *probeEnv) Expand(s string) (string, error) { return template.Text(s, e.values) }
 
 func (*probeEnv) Masked(_, value string) string { return value }

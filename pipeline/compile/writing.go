@@ -70,7 +70,12 @@ func (s *scenario) parseWriteOptions(b *graph.Block, v lang.Value, file string, 
 	} else if a != nil && b.Connector == nil {
 		s.Diags.AddAtKey(lang.CodeKey, a, "sheet= applies only to workbooks, but %q has format %s", b.URI, b.Format).WithHint("remove it")
 	}
-	if r.Delimiter+r.Compression+r.Sheet != "" || r.Partitions {
+	if a := b.AST.Head.Arg("spreadsheet"); a != nil && b.Format == "csv" {
+		r.EscapesFormulas = s.parseBoolArg(a, "write spreadsheet=true to keep a spreadsheet from evaluating cells as formulas")
+	} else if a != nil {
+		s.Diags.AddAtKey(lang.CodeKey, a, "spreadsheet= applies only to CSV files, but %q has format %s", b.URI, b.Format).WithHint("remove it")
+	}
+	if r.HasOptions() || r.Sheet != "" {
 		b.ReadOptions = &r
 	}
 }

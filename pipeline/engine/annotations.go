@@ -20,7 +20,7 @@ func (r *Run) dataset(b *block) (string, error) {
 		return uri, nil
 	}
 	if from := r.job.Plan.Find(name); from != nil && from.Kind == plan.KindSource {
-		return r.job.Env.Expand(from.URI)
+		return r.job.Env.URI(from)
 	}
 	return "step:" + r.job.Plan.Name + "/" + name, nil
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
-	"github.com/runink/runink/pipeline/engine/files"
+	"github.com/runink/runink/internal/template"
 	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/sdk"
@@ -75,9 +75,12 @@ func (e *Env) expandAll(s *plan.Slice, templatesOf func(*plan.Block) []string) (
 }
 
 // Expand replaces each ${name} in s with the value of that parameter.
-func (e *Env) Expand(s string) (string, error) { return files.Expand(s, e.params) }
+func (e *Env) Expand(s string) (string, error) { return template.Text(s, e.params) }
 
 // Audiences returns the audiences for which the Go step of a slice may request tokens.
 func (e *Env) Audiences(s *plan.Slice) ([]string, error) {
 	return e.expandAll(s, func(b *plan.Block) []string { return b.Audiences })
 }
+
+// URI returns a block's URI with the values of the parameters.
+func (e *Env) URI(b *plan.Block) (string, error) { return template.URI(b.URI, e.params) }

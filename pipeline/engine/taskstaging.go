@@ -94,7 +94,7 @@ func (r *Run) outputOf(b *block) (files.Output, error) {
 	if err != nil {
 		return files.Output{}, err
 	}
-	uri, err := r.job.Env.Expand(b.URI)
+	uri, err := r.job.Env.URI(b.Block.Block)
 	out := files.Output{Block: b.Block.Block, URI: uri, Encoder: enc, Scratch: r.job.Scratch}
 	if r.task != nil {
 		out.Account = &spill.Account{Budget: r.task.budget}

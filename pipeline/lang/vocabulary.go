@@ -108,6 +108,7 @@ var vocabulary = map[string]*annotationSpec{
 			{"format", "The [format](#formats), if it cannot be detected from the file's name"},
 			{"delimiter", "The CSV field separator, as for a source"},
 			{"sheet", "The name of the workbook sheet"},
+			{"spreadsheet", "`true`: CSV cells that start like a formula get a leading apostrophe ([writing-files.md](../pipelines/writing-files.md#opening-csv-files-in-a-spreadsheet))"},
 			{"hive_partitioning", "`true`: columns that appear in directory names, as in `year={year}/`, are omitted from the files ([files.md](../pipelines/writing-files.md#partitioned-output))"},
 			{"mask", "`true`: the sink masks its pii columns ([personal-data.md](../data/personal-data.md#masking-in-sinks))"},
 			{"reread", "With `mode=upsert`: `merge` keeps the rows that `--reread` does not write again, and `replace` deletes them all. By default, the pipeline deletes only its own ([stream-operations.md](../pipelines/stream-operations.md#starting-from-scratch))"},

@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
+	"github.com/runink/runink/internal/template"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/engine/streaming"
@@ -150,7 +151,7 @@ func (l *localRun) runStream(ctx context.Context, paths map[string]string) (res 
 // loadCheckpoint reads the last checkpoint, and returns an error if the pipeline is incompatible with it.
 func (c *coordinator) loadCheckpoint(ctx context.Context) (err error) {
 	opt := &c.opt.Stream
-	if c.layout, err = checkpoint.LayoutOf(c.plan, func(s string) (string, error) { return files.Expand(s, c.params) }); err != nil {
+	if c.layout, err = checkpoint.LayoutOf(c.plan, func(s string) (string, error) { return template.Text(s, c.params) }); err != nil {
 		return err
 	}
 	if c.manifest, err = readManifest(c.dir.path, c.plan.Name); err != nil {
@@ -258,10 +259,7 @@ func (c *coordinator) checkInput(b *plan.Block, in files.Source) error {
 
 func (c *coordinator) publisher(b *plan.Block, s *streaming.Stream) *streaming.Publisher {
 	p := &streaming.Publisher{Stream: s, Plan: c.plan, Block: b, URI: c.paths[b.Name], Log: c.log()}
-	mode := os.FileMode(files.FileModeSink)
-	if b.Kind == plan.KindDLQ {
-		mode = files.FileModeDLQ
-	}
+	mode := files.ModeOf(c.plan, b)
 	switch ledger := ledgerPath(b.Name, p.URI); {
 	case b.Connector != nil:
 		p.Target = c.opt.Connectors.Target(b)

@@ -171,14 +171,10 @@ func (l *localRun) run(ctx context.Context) (*Result, error) {
 	}
 	l.makePipes()
 	for _, b := range l.plan.Blocks {
-		mode := os.FileMode(files.FileModeSink)
-		switch b.Kind {
-		case plan.KindDLQ:
-			mode = files.FileModeDLQ
-		case plan.KindSink, plan.KindAnnotations:
-		default:
+		if b.Kind != plan.KindSink && b.Kind != plan.KindDLQ && b.Kind != plan.KindAnnotations {
 			continue
 		}
+		mode := files.ModeOf(l.plan, &b)
 		if b.Connector != nil {
 			if err := l.opt.Connectors.Check(ctx, l.plan.Find(b.Name), paths[b.Name]); err != nil {
 				return nil, blockError(l.plan, &b, err)

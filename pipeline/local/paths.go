@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/template"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/parallel"
@@ -37,7 +38,7 @@ func findFiles(p *plan.Plan, dir string, params, inputs map[string]string) (path
 			continue
 		}
 		if usesConnector(b, inputs) {
-			uri, err := files.Expand(b.URI, params)
+			uri, err := template.URI(b.URI, params)
 			if err != nil {
 				return nil, nil, errs.E(errs.Invalid, opRun, "%w", err).At(operator.BlockLocation(b, p))
 			}

@@ -36,7 +36,7 @@ func newTableSink(p *plan.Plan, b *plan.Block, params map[string]string, dir tab
 	if s.layout = table.LayoutOf(p, b); s.layout != nil {
 		s.partition = params[plan.ParamPartition]
 	}
-	s.FileSink = files.FileSink{Path: dir.Incoming(s.name), Mode: files.FileModeSink}
+	s.FileSink = files.FileSink{Path: dir.Incoming(s.name), Mode: files.ModeOf(p, b)}
 	unlock, err := dir.Lock() // During an append, the version is ahead of the files that the run would read.
 	if err != nil {
 		return nil, err

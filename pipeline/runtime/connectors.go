@@ -81,7 +81,7 @@ func (s *slice) openConnectorSources(job *engine.Job, o *connect.Connectors) err
 }
 
 func connectorSource(o *connect.Connectors, env *engine.Env, b *plan.Block) (files.Source, error) {
-	uri, err := env.Expand(b.URI)
+	uri, err := env.URI(b)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (s *slice) listSource(ctx context.Context, o *connect.Connectors, env *engi
 	if b == nil || len(s.spec.Outputs) != 1 {
 		return nil, errs.E(errs.Internal, "list source", "source %q has %d outputs", s.spec.List, len(s.spec.Outputs))
 	}
-	uri, err := env.Expand(b.URI)
+	uri, err := env.URI(b)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (s *slice) stageWith(o *connect.Connectors, env *engine.Env) files.StageFun
 	leaveMemory := sync.OnceFunc(func() { s.leaveMemory(plan.ConnectorMemory + s.furtherConnectorsMemory()) })
 	return func(ctx context.Context, sink *plan.Block, chunks []connector.Chunk) ([]connector.Receipt, error) {
 		leaveMemory()
-		uri, err := env.Expand(sink.URI)
+		uri, err := env.URI(sink)
 		if err != nil {
 			return nil, err
 		}
@@ -162,7 +162,7 @@ func (s *slice) publish(ctx context.Context, o *connect.Connectors, env *engine.
 	if b == nil {
 		return nil, errs.E(errs.Internal, "publish", "the plan has no sink %q", s.spec.Publish)
 	}
-	uri, err := env.Expand(b.URI)
+	uri, err := env.URI(b)
 	if err != nil {
 		return nil, err
 	}

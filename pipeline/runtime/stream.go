@@ -47,7 +47,7 @@ func (s *slice) openStream(ctx context.Context, member int, o *connect.Connector
 }
 
 func (s *slice) publisher(stream *streaming.Stream, b *plan.Block, o *connect.Connectors, env *engine.Env) (*streaming.Publisher, error) {
-	uri, err := env.Expand(b.URI)
+	uri, err := env.URI(b)
 	return &streaming.Publisher{Stream: stream, Plan: s.plan, Block: b, URI: uri, Target: o.Target(b), Seal: sync.OnceValues(s.rowSealer), Log: s.log}, err
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/internal/slicesx"
+	"github.com/runink/runink/internal/template"
 )
 
 // NewSpec builds a run's spec from a request and the plan of its bundle. It performs every check that does not
@@ -105,7 +106,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 	}
 	var sources []string
 	for _, b := range p.Blocks {
-		uri, err := s.Expand(b.URI)
+		uri, err := template.URI(b.URI, s.Params)
 		if err != nil {
 			return errs.E(errs.Invalid, op, "block %s: %w", b.Name, err).WithField("params")
 		}

@@ -2,14 +2,13 @@ package model
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/template"
 )
 
 // Spec describes a submitted run. It changes only while the run is waiting, except for a job's time limit and
@@ -258,19 +257,4 @@ func (s *Spec) Needs(region int) (sum scheduler.Resources) {
 }
 
 // Expand replaces each ${name} in a string from the plan with the value of the run's parameter.
-func (s *Spec) Expand(text string) (string, error) { return expand(text, s.Params) }
-
-var paramRef = regexp.MustCompile(`\$\{([^}]*)\}`)
-
-// expand replaces each ${name} in s with its value in params.
-func expand(s string, params map[string]string) (string, error) {
-	var err error
-	out := paramRef.ReplaceAllStringFunc(s, func(m string) string {
-		v, ok := params[m[2:len(m)-1]]
-		if !ok && err == nil {
-			err = errs.E(errs.Invalid, "expand", "unknown parameter %s", m)
-		}
-		return v
-	})
-	return out, err
-}
+func (s *Spec) Expand(text string) (string, error) { return template.Text(text, s.Params) }

@@ -28,8 +28,24 @@ func NewWriter(w io.Writer, sep byte) *Writer { return &Writer{w: w, sep: sep} }
 // decides whether to escape it without waiting for its end.
 const maxNumberLen = 64
 
+// Append appends complete lines of CSV to dst, and escapes them as a Writer does.
+func Append(dst, lines []byte, sep byte) []byte {
+	s := Writer{sep: sep}
+	s.escape(lines)
+	return append(dst, s.out.Bytes()...)
+}
+
 // Write implements io.Writer.
 func (s *Writer) Write(p []byte) (int, error) {
+	s.escape(p)
+	if _, err := s.w.Write(s.out.Bytes()); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// escape sets s.out to the result for the next bytes of the file.
+func (s *Writer) escape(p []byte) {
 	s.out.Reset()
 	for _, c := range p {
 		switch {
@@ -47,10 +63,6 @@ func (s *Writer) Write(p []byte) (int, error) {
 			s.flushCell()
 		}
 	}
-	if _, err := s.w.Write(s.out.Bytes()); err != nil {
-		return 0, err
-	}
-	return len(p), nil
 }
 
 // Close flushes any buffered data. It does not close the underlying writer.

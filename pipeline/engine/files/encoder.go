@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/runink/runink/internal/data/spreadsheet"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr/stored"
@@ -46,6 +47,9 @@ func NewEncoder(b *planner.Block, fields []plan.Field, f *format.Def, params map
 		sep := Separator(b.Block)
 		w.MarksNullRows = b.Connector == nil || b.Connector.Replaces // A database would refuse the mark.
 		enc = &lineEncoder{head: w.Header(sep), appendRow: func(dst []byte, b *vector.Batch, row int) ([]byte, error) { return w.AppendCSV(dst, b, row, sep) }}
+		if b.FileOptions().EscapesFormulas {
+			enc = formulaEscaper{enc, sep}
+		}
 	case b.Format == jsonl.Def.Name:
 		enc = &lineEncoder{appendRow: w.AppendJSON}
 	case f == nil:
@@ -98,6 +102,20 @@ func (e *lineEncoder) fileWriter(w io.Writer) (io.WriteCloser, error) {
 		return nil, nil
 	}
 	return e.newFile(w), nil
+}
+
+// formulaEscaper is the encoder of a CSV sink with spreadsheet=true.
+type formulaEscaper struct {
+	Encoder
+	separator byte
+}
+
+func (e formulaEscaper) header() []byte {
+	return spreadsheet.Append(nil, e.Encoder.header(), e.separator)
+}
+
+func (e formulaEscaper) Encode(dst []byte, b *vector.Batch, reject func(int, error)) []byte {
+	return spreadsheet.Append(dst, e.Encoder.Encode(nil, b, reject), e.separator)
 }
 
 // columnEncoder is the encoder for columnar formats. Workers encode rows as columns of package frame, and a

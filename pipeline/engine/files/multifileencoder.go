@@ -14,6 +14,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/template"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/records"
 	"github.com/runink/runink/pipeline/planner"
@@ -66,23 +67,20 @@ func newMultiFileEncoder(b *planner.Block, enc Encoder, params map[string]string
 // fileNameTemplate splits the path of a multi-file sink at its column references. Braces in a parameter's value are
 // not treated as column references. For a connector, the path is the URI without its scheme.
 func fileNameTemplate(b *plan.Block, params map[string]string) ([]string, error) {
-	rest := withoutScheme(b.URI)
-	var out []string
+	const mark = "\x00" // no path can contain it
+	marked := b.URI
 	for _, column := range b.Files {
-		before, after, ok := strings.Cut(rest, "{"+column+"}")
+		before, after, ok := strings.Cut(marked, "{"+column+"}")
 		if !ok {
 			return nil, errs.E(errs.Invalid, "build file names", "%q does not contain {%s}", b.URI, column)
 		}
-		out, rest = append(out, before, column), after
+		marked = before + mark + column + mark + after
 	}
-	out = append(out, rest)
-	for i := 0; i < len(out); i += 2 {
-		var err error
-		if out[i], err = Expand(out[i], params); err != nil {
-			return nil, err
-		}
+	uri, err := template.URI(marked, params)
+	if err != nil {
+		return nil, err
 	}
-	return out, nil
+	return strings.Split(withoutScheme(uri), mark), nil
 }
 
 func withoutScheme(uri string) string {

@@ -274,7 +274,7 @@ func (s *MultiFileSink) closeArchive() error {
 //
 // Errors: Corrupt if the archive contains such a file. In that case nothing is written.
 func Unpack(ctx context.Context, archive *os.File, dir, uri string) error {
-	s := &MultiFileSink{Dir: dir, Mode: FileModeSink, archive: archive, namePattern: fileNamePattern(uri)}
+	s := &MultiFileSink{Dir: dir, Mode: ModeShared, archive: archive, namePattern: fileNamePattern(uri)}
 	info, err := archive.Stat()
 	if err != nil {
 		return errors.Join(WrapError("prepare output", err), archive.Close())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/template"
 )
 
 // The paths that the URI "-" stands for: standard input for a source, and standard output for a sink.
@@ -47,7 +48,7 @@ func DatasetURI(dir, path string) string {
 
 // BlockPath returns the path of a block's file, and reports whether inputs overrides the path in the block's URI.
 func BlockPath(b *plan.Block, dir string, params, inputs map[string]string) (path string, overridden bool, err error) {
-	uri, err := Expand(b.URI, params)
+	uri, err := template.URI(b.URI, params)
 	switch {
 	case err != nil:
 	case uri == "-" && b.Kind == plan.KindSource:
@@ -66,30 +67,6 @@ func BlockPath(b *plan.Block, dir string, params, inputs map[string]string) (pat
 		return file, err != nil || filepath.Clean(file) != path, nil
 	}
 	return path, false, err
-}
-
-// Expand replaces each ${name} in s with the value of that parameter.
-func Expand(s string, params map[string]string) (string, error) {
-	var b strings.Builder
-	for {
-		i := strings.Index(s, "${")
-		if i < 0 {
-			b.WriteString(s)
-			return b.String(), nil
-		}
-		j := strings.IndexByte(s[i:], '}')
-		if j < 0 {
-			return "", errs.E(errs.Invalid, "expand parameters", "%q: missing }", s).WithHint("write a parameter as ${name}")
-		}
-		name := s[i+2 : i+j]
-		v, ok := params[name]
-		if !ok {
-			return "", errs.E(errs.Invalid, "expand parameters", "%q: unknown parameter %q", s, name).WithHint("declare it with @param(%q)", name)
-		}
-		b.WriteString(s[:i])
-		b.WriteString(v)
-		s = s[i+j+1:]
-	}
 }
 
 // RelativeTo returns path relative to dir, or unchanged if it is not below dir.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/plan"
 )
 
 // Token identifies the data that Prepare made durable. It is passed to Commit, possibly in a later process.
@@ -349,12 +351,20 @@ func WriteFile(ctx context.Context, path string, mode os.FileMode, fill func(io.
 	return s.Commit(ctx, token)
 }
 
-// FileModeSink and FileModeDLQ are the file modes of a local run's outputs. Rejected rows can contain anything from
-// the source, so only the owner may read them.
+// The modes of the files that commands write, before the umask is applied.
 const (
-	FileModeSink = 0o644
-	FileModeDLQ  = 0o600
+	ModeShared  = 0o644
+	ModePrivate = 0o600
 )
+
+// ModeOf returns the mode of an output's files. They are private if they may hold personal data, as rejected rows always may.
+func ModeOf(p *plan.Plan, b *plan.Block) os.FileMode {
+	isMarked := func(f plan.Field) bool { return f.PII != "" }
+	if b.Kind == plan.KindDLQ || slices.ContainsFunc(p.FieldsForViewers(b, p.MaskedColumns(b, false)), isMarked) {
+		return ModePrivate
+	}
+	return ModeShared
+}
 
 // StagedFiles returns the names of the temporary files that hold the staged parts.
 func (s *FileSink) StagedFiles() []string {

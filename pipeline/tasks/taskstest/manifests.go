@@ -52,9 +52,9 @@ func (m *Manifests) RunSlice(ctx context.Context, c *Cluster, job engine.Job) (*
 // Unpack writes the part of a sink below dir, under the names that its URI gives the files.
 func Unpack(ctx context.Context, sink *plan.Block, dir string, part io.Reader) error {
 	_, name, _ := strings.Cut(sink.URI, "://")
-	var to files.Sink = &files.FileSink{Path: filepath.Join(dir, name), Mode: files.FileModeSink}
+	var to files.Sink = &files.FileSink{Path: filepath.Join(dir, name), Mode: files.ModeShared}
 	if len(sink.Files) > 0 {
-		to = &files.MultiFileSink{Dir: dir, Mode: files.FileModeSink}
+		to = &files.MultiFileSink{Dir: dir, Mode: files.ModeShared}
 	}
 	w, err := to.Stage(ctx, "copy")
 	if err != nil {
