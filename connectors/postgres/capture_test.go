@@ -24,7 +24,7 @@ func TestCapture(t *testing.T) {
 		"subscripts": testArraysCountFromOne, "later_values": testLaterValues, "suggested": testSuggestedCopy, "corrected": testCorrectedValue,
 		"result_key": testResultKeyMustBeUnique, "rounding": testWidenedColumns, "diagnostics": testDiagnosticsOfCopies,
 		"reread": testRereadReplacesRows, "reread_commit": testRereadIsOneCommit, "reread_files": testRereadOfFiles, "reread_busy": testRereadOfBusyTable,
-		"reread_others": testOtherWritersRowsStay, "reread_unknown": testRowsOfUnknownWriters, "reread_key_type": testRowsOfAnotherKeyType, "all_refused": testRefusedRowsReplaceNothing,
+		"reread_others": testOtherWritersRowsStay, "reread_unknown": testRowsOfUnknownWriters, "reread_key_type": testRowsOfAnotherKeyType, "reread_directories": testWritersOfTwoDirectories, "all_refused": testRefusedRowsReplaceNothing,
 		"not_unique": testCopyKeyIsNotUnique, "numeric_sum": testSumOfUnconstrainedNumeric, "numeric_order": testOrderOfNumericText,
 		"rounding_stops": testRoundingStopsTheRun, "rounded_keys": testRoundedKeys, "wider_integer": testWiderIntegerCostsNoEvent,
 	} {

@@ -200,6 +200,25 @@ func testRowsOfAnotherKeyType(t *testing.T, schema *schema) {
 	s.awaitEqual(r, "TABLE t", "TABLE c")
 	r.Stop()
 	s.exec(t, "ALTER TABLE c ALTER id TYPE numeric(10,2); DELETE FROM t WHERE id = 2")
-	s.start(followTableT, copyToTableC).AwaitFailure("reread=replace")
+	s.start(followTableT, copyToTableC).AwaitFailure("they may be those of another writer")
 	s.want(t, "TABLE c ORDER BY id", "2.00\n3.00\n")
+}
+
+// Two pipelines have the same name, and differ only in their directory.
+func testWritersOfTwoDirectories(t *testing.T, schema *schema) {
+	first, second := schema.pipelineEnv(t), schema.pipelineEnv(t)
+	first.exec(t, "CREATE TABLE c (id int PRIMARY KEY)")
+	for s, rows := range map[*pipelineEnv]string{first: "id\n1\n", second: "id\n2\n"} {
+		if err := os.WriteFile(filepath.Join(s.dir, "in.csv"), []byte(rows), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const source, sink = `@source("file://*.csv", follow=true, name=t)`, "UPSERT(c, key=id, name=c)"
+	r := first.start(source, sink)
+	first.awaitEqual(r, "VALUES (1)", "TABLE c")
+	r.Stop()
+	second.options.Reread = true
+	r = second.start(source, sink)
+	second.awaitEqual(r, "VALUES (1), (2)", "TABLE c")
+	r.Stop()
 }
