@@ -63,10 +63,16 @@ func (d Directory) write(l list) error {
 	return d.WriteList(text)
 }
 
-// Check returns an error if the list cannot be read.
-func (d Directory) Check() error {
-	_, err := d.read()
-	return err
+// KeepsOtherDates reports whether Replace would spare an earlier file because the named files are of another period.
+func (d Directory) KeepsOtherDates(names []string) (bool, error) {
+	l, err := d.read()
+	dates := datesOf(names)
+	for name := range l.Files {
+		if !dates.cover(name) {
+			return true, err
+		}
+	}
+	return false, err
 }
 
 // Publish calls write, which must write the named files, and then calls Replace. If the list cannot be read or written,

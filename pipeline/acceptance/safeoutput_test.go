@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -82,5 +83,22 @@ Feature: F
 @dlq("file://bad.jsonl")
 `
 		run(t, dir, dsl).wantError(t, "parameter p leads to a parent directory")
+	}
+}
+
+func TestDeadLettersStayWithTheFilesOfTheirDay(t *testing.T) {
+	dir := t.TempDir()
+	const dsl = "@source(\"file://in.csv\")\n\n@sink(\"file://out/{day}.csv\", name=out)\n\n@dlq(\"file://rejected.jsonl\")\n"
+	for _, step := range []struct {
+		day     string
+		letters int
+	}{{"2026-03-01", 1}, {"2026-03-01", 1}, {"2026-03-02", 2}} {
+		write(t, dir, "in.csv", strings.ReplaceAll("day,n\nDAY,1\nDAY,2,extra\nDAY,3\n", "DAY", step.day))
+		if got := run(t, dir, dsl); got.err != nil {
+			t.Fatal(got.err)
+		}
+		if got := lines(t, dir, "rejected.jsonl"); len(got) != step.letters {
+			t.Errorf("after %s, the dead letters are %q, want %d", step.day, got, step.letters)
+		}
 	}
 }

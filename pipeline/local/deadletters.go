@@ -40,6 +40,21 @@ func (s *deadLetterSink) Commit(ctx context.Context, t files.Token) error {
 	return s.Abort(ctx)
 }
 
+// keepDeadLettersOfOtherDates is called when the sinks are prepared. Only then is it known whether earlier files stay.
+func (l *localRun) keepDeadLettersOfOtherDates() {
+	keepsFiles := false
+	for _, sink := range l.sinks {
+		if s, ok := sink.(*partitionedSink); ok && s.keepsOtherDates {
+			keepsFiles = true
+		}
+	}
+	for _, sink := range l.sinks {
+		if s, ok := sink.(*deadLetterSink); ok && keepsFiles {
+			s.accumulates = true
+		}
+	}
+}
+
 // appendFile adds all of a file to another, or none of it. The lock keeps the lines of concurrent runs apart.
 func appendFile(target, source string, mode os.FileMode) (err error) {
 	from, err := os.Open(source)

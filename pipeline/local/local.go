@@ -449,6 +449,7 @@ func (l *localRun) publish(ctx context.Context) (err error) {
 	if err := l.checkDistinctTargets(); err != nil {
 		return err
 	}
+	l.keepDeadLettersOfOtherDates()
 	// Commit connector sinks first, because an external system may reject data. If it does, no local file has been
 	// replaced yet, and the rejected rows can still be added to a dead letter file.
 	var published []string

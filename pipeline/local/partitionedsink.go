@@ -22,6 +22,8 @@ import (
 type partitionedSink struct {
 	files.MultiFileSink
 	listPath string
+	// keepsOtherDates is set by Prepare if the files of earlier runs will stay.
+	keepsOtherDates bool
 }
 
 // fileOwner describes the run. Runs with other parameters or inputs are expected to write other values, so they keep
@@ -50,13 +52,29 @@ const opRemoveStale = "remove the files of the previous run"
 
 // Prepare implements files.Sink.
 func (s *partitionedSink) Prepare(ctx context.Context) (files.Token, error) {
-	err := s.directory(ctx, "").Check()
+	token, err := s.MultiFileSink.Prepare(ctx)
+	if err != nil {
+		return "", err
+	}
+	dir, names := s.writtenFiles()
+	s.keepsOtherDates, err = s.directory(ctx, dir).KeepsOtherDates(names)
 	if corrupt, ok := errors.AsType[*connector.Error](err); ok {
 		return "", errs.E(errs.Corrupt, opRemoveStale, "%w", err).WithHint("%s", corrupt.Hint)
 	} else if err != nil {
 		return "", files.WrapError(opRemoveStale, err)
 	}
-	return s.MultiFileSink.Prepare(ctx)
+	return token, nil
+}
+
+// writtenFiles returns the list's directory, and the names of the run's files relative to it.
+func (s *partitionedSink) writtenFiles() (dir string, names []string) {
+	dir = files.ResolveLinks(filepath.Dir(s.listPath))
+	for _, path := range s.Targets() {
+		if name, err := filepath.Rel(dir, path); err == nil {
+			names = append(names, name)
+		}
+	}
+	return dir, names
 }
 
 // Commit implements files.Sink.
@@ -64,13 +82,7 @@ func (s *partitionedSink) Commit(ctx context.Context, t files.Token) error {
 	if err := s.MultiFileSink.Commit(ctx, t); err != nil {
 		return err
 	}
-	dir := files.ResolveLinks(filepath.Dir(s.listPath))
-	var names []string
-	for _, path := range s.Targets() {
-		if name, err := filepath.Rel(dir, path); err == nil {
-			names = append(names, name)
-		}
-	}
+	dir, names := s.writtenFiles()
 	if err := s.directory(ctx, dir).Replace(ctx, "", names); err != nil {
 		return files.WrapError(opRemoveStale, err)
 	}

@@ -108,11 +108,11 @@ func (l *life) commit(written []row, letters []string, day string) {
 		}
 		return l.mode == modeUpsert && slices.ContainsFunc(written, func(r row) bool { return r.id == old.id })
 	})
+	if l.mode == modeReplace && !slices.ContainsFunc(l.rows, func(r storedRow) bool { return !r.isForeign }) {
+		l.letters = nil
+	}
 	for _, r := range written {
 		l.rows = append(l.rows, storedRow{row: r})
-	}
-	if l.mode == modeReplace {
-		l.letters = nil
 	}
 	l.letters = append(l.letters, letters...)
 }
