@@ -67,11 +67,16 @@ const (
 const (
 	BackfillRequests  Feature = 6 // a partition records a backfill apart from its other reasons to run, and a change of input files
 	CheckpointPlans   Feature = 6 // a checkpoint references the bundle that wrote it
+	DependentKeys     Feature = 6 // an API key that another key has created ends with that key
 	FailedDeadLetters Feature = 6 // a failed run keeps its rejected rows
 	FirstBrokenRows   Feature = 6 // the result of a quality rule names the first rows that break it
+	IdleBootKeys      Feature = 6 // a netboot key expires when it is no longer used
 	JobIDsByTime      Feature = 6 // the job IDs that a recovery skips grow with the age of its state
+	LogsOverTLS       Feature = 6 // the log receiver can use TLS
 	LostStaging       Feature = 6 // a run fails if the staged output of a sink is gone
+	OwnedNames        Feature = 6 // a user's name belongs to one issuer and subject, and sessions end with their issuer
 	PlanVersion6      Feature = 6 // every control node can read such a plan
+	SecretLimits      Feature = 6 // a secret can be limited to pipelines and service accounts
 	StateOrigins      Feature = 6 // a checkpoint records how the inputs of its stateful steps are computed
 )
 

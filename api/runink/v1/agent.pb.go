@@ -2304,9 +2304,10 @@ type DesiredState struct {
 	Acknowledged []*SliceKey `protobuf:"bytes,5,rep,name=acknowledged,proto3" json:"acknowledged,omitempty"`
 	// The number of exits that this session has acknowledged so far.
 	AcknowledgedTo uint64 `protobuf:"varint,6,opt,name=acknowledged_to,json=acknowledgedTo,proto3" json:"acknowledged_to,omitempty"`
-	LogBytes       int64  `protobuf:"varint,7,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`         // how many bytes of logs from finished slices the node keeps; 0 means 256 MiB
-	LogReceiver    string `protobuf:"bytes,8,opt,name=log_receiver,json=logReceiver,proto3" json:"log_receiver,omitempty"` // where the node forwards logs, as fluent://host:port; empty disables forwarding
-	SubmitHost     bool   `protobuf:"varint,9,opt,name=submit_host,json=submitHost,proto3" json:"submit_host,omitempty"`   // users log in to this node
+	LogBytes       int64  `protobuf:"varint,7,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`                  // how many bytes of logs from finished slices the node keeps; 0 means 256 MiB
+	LogReceiver    string `protobuf:"bytes,8,opt,name=log_receiver,json=logReceiver,proto3" json:"log_receiver,omitempty"`          // where the node forwards logs, as in LogReceiver.address; empty disables forwarding
+	LogReceiverCa  string `protobuf:"bytes,22,opt,name=log_receiver_ca,json=logReceiverCa,proto3" json:"log_receiver_ca,omitempty"` // as in LogReceiver.ca
+	SubmitHost     bool   `protobuf:"varint,9,opt,name=submit_host,json=submitHost,proto3" json:"submit_host,omitempty"`            // users log in to this node
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2407,6 +2408,13 @@ func (x *DesiredState) GetLogBytes() int64 {
 func (x *DesiredState) GetLogReceiver() string {
 	if x != nil {
 		return x.LogReceiver
+	}
+	return ""
+}
+
+func (x *DesiredState) GetLogReceiverCa() string {
+	if x != nil {
+		return x.LogReceiverCa
 	}
 	return ""
 }
@@ -4318,7 +4326,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\vauthorities\x18\x05 \x01(\x04R\vauthorities\x12#\n" +
 	"\rcontrol_nodes\x18\x06 \x03(\tR\fcontrolNodes\"\x1d\n" +
 	"\tStatusAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xa8\x03\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xd0\x03\n" +
 	"\fDesiredState\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x122\n" +
 	"\x06slices\x18\x02 \x03(\v2\x1a.runink.v1.SliceAssignmentR\x06slices\x12%\n" +
@@ -4329,7 +4337,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\facknowledged\x18\x05 \x03(\v2\x13.runink.v1.SliceKeyR\facknowledged\x12'\n" +
 	"\x0facknowledged_to\x18\x06 \x01(\x04R\x0eacknowledgedTo\x12\x1b\n" +
 	"\tlog_bytes\x18\a \x01(\x03R\blogBytes\x12!\n" +
-	"\flog_receiver\x18\b \x01(\tR\vlogReceiver\x12\x1f\n" +
+	"\flog_receiver\x18\b \x01(\tR\vlogReceiver\x12&\n" +
+	"\x0flog_receiver_ca\x18\x16 \x01(\tR\rlogReceiverCa\x12\x1f\n" +
 	"\vsubmit_host\x18\t \x01(\bR\n" +
 	"submitHost\"H\n" +
 	"\bSliceKey\x12\x10\n" +

@@ -2569,7 +2569,8 @@ func (*GetLogReceiverRequest) Descriptor() ([]byte, []int) {
 
 type LogReceiver struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"` // fluent://host:port (default port 24224); if empty, logs stay in the cluster
+	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"` // fluent+tls://host:port or fluent://host:port (default port 24224); if empty, logs stay in the cluster
+	Ca            string                 `protobuf:"bytes,2,opt,name=ca,proto3" json:"ca,omitempty"`           // PEM CA certificates for verifying the receiver; if empty, the public roots
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2607,6 +2608,13 @@ func (*LogReceiver) Descriptor() ([]byte, []int) {
 func (x *LogReceiver) GetAddress() string {
 	if x != nil {
 		return x.Address
+	}
+	return ""
+}
+
+func (x *LogReceiver) GetCa() string {
+	if x != nil {
+		return x.Ca
 	}
 	return ""
 }
@@ -4050,9 +4058,10 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12:\n" +
 	"\tretention\x18\x02 \x01(\v2\x14.runink.v1.RetentionB\x06\xbaH\x03\xc8\x01\x01R\tretention\"\x17\n" +
-	"\x15GetLogReceiverRequest\"'\n" +
+	"\x15GetLogReceiverRequest\"B\n" +
 	"\vLogReceiver\x12\x18\n" +
-	"\aaddress\x18\x01 \x01(\tR\aaddress\"{\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x19\n" +
+	"\x02ca\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x01R\x02ca\"{\n" +
 	"\x15SetLogReceiverRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12:\n" +

@@ -30,6 +30,7 @@ type Configuration struct {
 	Herds            []*Herd                      `protobuf:"bytes,1,rep,name=herds,proto3" json:"herds,omitempty"`                                                // herds, with their quotas and egress allow-lists
 	Secrets          []*PutSecretRequest          `protobuf:"bytes,2,rep,name=secrets,proto3" json:"secrets,omitempty"`                                            // the herds' secrets that must exist; they are never replaced or pruned
 	ServiceAccounts  []*PutAccountRequest         `protobuf:"bytes,3,rep,name=service_accounts,json=serviceAccounts,proto3" json:"service_accounts,omitempty"`     // service accounts, without their API keys
+	SecretLimits     []*LimitSecretRequest        `protobuf:"bytes,20,rep,name=secret_limits,json=secretLimits,proto3" json:"secret_limits,omitempty"`             // which runs may use the herds' secrets
 	Login            *SetProviderRequest          `protobuf:"bytes,4,opt,name=login,proto3" json:"login,omitempty"`                                                // the OpenID Connect provider
 	RoleBindings     []*BindRequest               `protobuf:"bytes,5,rep,name=role_bindings,json=roleBindings,proto3" json:"role_bindings,omitempty"`              // the roles of the provider's groups
 	NodeLabels       []*NodeLabels                `protobuf:"bytes,6,rep,name=node_labels,json=nodeLabels,proto3" json:"node_labels,omitempty"`                    // a node has the labels of all entries that name it
@@ -99,6 +100,13 @@ func (x *Configuration) GetSecrets() []*PutSecretRequest {
 func (x *Configuration) GetServiceAccounts() []*PutAccountRequest {
 	if x != nil {
 		return x.ServiceAccounts
+	}
+	return nil
+}
+
+func (x *Configuration) GetSecretLimits() []*LimitSecretRequest {
+	if x != nil {
+		return x.SecretLimits
 	}
 	return nil
 }
@@ -568,11 +576,13 @@ var File_runink_v1_configuration_proto protoreflect.FileDescriptor
 
 const file_runink_v1_configuration_proto_rawDesc = "" +
 	"\n" +
-	"\x1drunink/v1/configuration.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x19google/protobuf/any.proto\x1a\x17runink/v1/account.proto\x1a\x16runink/v1/backup.proto\x1a\x17runink/v1/cluster.proto\x1a\x18runink/v1/identity.proto\x1a\x13runink/v1/llm.proto\x1a\x15runink/v1/login.proto\x1a\x17runink/v1/machine.proto\x1a\x16runink/v1/notice.proto\x1a\x1brunink/v1/openlineage.proto\x1a\x15runink/v1/power.proto\x1a\x14runink/v1/site.proto\x1a\x15runink/v1/trace.proto\"\xc1\t\n" +
+	"\x1drunink/v1/configuration.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x19google/protobuf/any.proto\x1a\x17runink/v1/account.proto\x1a\x16runink/v1/backup.proto\x1a\x17runink/v1/cluster.proto\x1a\x18runink/v1/identity.proto\x1a\x13runink/v1/llm.proto\x1a\x15runink/v1/login.proto\x1a\x17runink/v1/machine.proto\x1a\x16runink/v1/notice.proto\x1a\x1brunink/v1/openlineage.proto\x1a\x15runink/v1/power.proto\x1a\x14runink/v1/site.proto\x1a\x15runink/v1/trace.proto\"\x85\n" +
+	"\n" +
 	"\rConfiguration\x12%\n" +
 	"\x05herds\x18\x01 \x03(\v2\x0f.runink.v1.HerdR\x05herds\x125\n" +
 	"\asecrets\x18\x02 \x03(\v2\x1b.runink.v1.PutSecretRequestR\asecrets\x12G\n" +
-	"\x10service_accounts\x18\x03 \x03(\v2\x1c.runink.v1.PutAccountRequestR\x0fserviceAccounts\x123\n" +
+	"\x10service_accounts\x18\x03 \x03(\v2\x1c.runink.v1.PutAccountRequestR\x0fserviceAccounts\x12B\n" +
+	"\rsecret_limits\x18\x14 \x03(\v2\x1d.runink.v1.LimitSecretRequestR\fsecretLimits\x123\n" +
 	"\x05login\x18\x04 \x01(\v2\x1d.runink.v1.SetProviderRequestR\x05login\x12;\n" +
 	"\rrole_bindings\x18\x05 \x03(\v2\x16.runink.v1.BindRequestR\froleBindings\x126\n" +
 	"\vnode_labels\x18\x06 \x03(\v2\x15.runink.v1.NodeLabelsR\n" +
@@ -657,59 +667,61 @@ var file_runink_v1_configuration_proto_goTypes = []any{
 	(*Herd)(nil),                       // 9: runink.v1.Herd
 	(*PutSecretRequest)(nil),           // 10: runink.v1.PutSecretRequest
 	(*PutAccountRequest)(nil),          // 11: runink.v1.PutAccountRequest
-	(*SetProviderRequest)(nil),         // 12: runink.v1.SetProviderRequest
-	(*BindRequest)(nil),                // 13: runink.v1.BindRequest
-	(*Site)(nil),                       // 14: runink.v1.Site
-	(*MailServer)(nil),                 // 15: runink.v1.MailServer
-	(*PutNoticesRequest)(nil),          // 16: runink.v1.PutNoticesRequest
-	(*PutLLMProviderRequest)(nil),      // 17: runink.v1.PutLLMProviderRequest
-	(*SetLineageEndpointRequest)(nil),  // 18: runink.v1.SetLineageEndpointRequest
-	(*Retention)(nil),                  // 19: runink.v1.Retention
-	(*Quorum)(nil),                     // 20: runink.v1.Quorum
-	(*SetBackupsRequest)(nil),          // 21: runink.v1.SetBackupsRequest
-	(*LogReceiver)(nil),                // 22: runink.v1.LogReceiver
-	(*SetTraceReceiverRequest)(nil),    // 23: runink.v1.SetTraceReceiverRequest
-	(*AdmitMachineRequest)(nil),        // 24: runink.v1.AdmitMachineRequest
-	(*AllowProgramRequest)(nil),        // 25: runink.v1.AllowProgramRequest
-	(*PutBMCRequest)(nil),              // 26: runink.v1.PutBMCRequest
-	(*anypb.Any)(nil),                  // 27: google.protobuf.Any
+	(*LimitSecretRequest)(nil),         // 12: runink.v1.LimitSecretRequest
+	(*SetProviderRequest)(nil),         // 13: runink.v1.SetProviderRequest
+	(*BindRequest)(nil),                // 14: runink.v1.BindRequest
+	(*Site)(nil),                       // 15: runink.v1.Site
+	(*MailServer)(nil),                 // 16: runink.v1.MailServer
+	(*PutNoticesRequest)(nil),          // 17: runink.v1.PutNoticesRequest
+	(*PutLLMProviderRequest)(nil),      // 18: runink.v1.PutLLMProviderRequest
+	(*SetLineageEndpointRequest)(nil),  // 19: runink.v1.SetLineageEndpointRequest
+	(*Retention)(nil),                  // 20: runink.v1.Retention
+	(*Quorum)(nil),                     // 21: runink.v1.Quorum
+	(*SetBackupsRequest)(nil),          // 22: runink.v1.SetBackupsRequest
+	(*LogReceiver)(nil),                // 23: runink.v1.LogReceiver
+	(*SetTraceReceiverRequest)(nil),    // 24: runink.v1.SetTraceReceiverRequest
+	(*AdmitMachineRequest)(nil),        // 25: runink.v1.AdmitMachineRequest
+	(*AllowProgramRequest)(nil),        // 26: runink.v1.AllowProgramRequest
+	(*PutBMCRequest)(nil),              // 27: runink.v1.PutBMCRequest
+	(*anypb.Any)(nil),                  // 28: google.protobuf.Any
 }
 var file_runink_v1_configuration_proto_depIdxs = []int32{
 	9,  // 0: runink.v1.Configuration.herds:type_name -> runink.v1.Herd
 	10, // 1: runink.v1.Configuration.secrets:type_name -> runink.v1.PutSecretRequest
 	11, // 2: runink.v1.Configuration.service_accounts:type_name -> runink.v1.PutAccountRequest
-	12, // 3: runink.v1.Configuration.login:type_name -> runink.v1.SetProviderRequest
-	13, // 4: runink.v1.Configuration.role_bindings:type_name -> runink.v1.BindRequest
-	1,  // 5: runink.v1.Configuration.node_labels:type_name -> runink.v1.NodeLabels
-	14, // 6: runink.v1.Configuration.site:type_name -> runink.v1.Site
-	15, // 7: runink.v1.Configuration.mail:type_name -> runink.v1.MailServer
-	16, // 8: runink.v1.Configuration.notifications:type_name -> runink.v1.PutNoticesRequest
-	17, // 9: runink.v1.Configuration.llm_providers:type_name -> runink.v1.PutLLMProviderRequest
-	18, // 10: runink.v1.Configuration.lineage_endpoints:type_name -> runink.v1.SetLineageEndpointRequest
-	19, // 11: runink.v1.Configuration.retention:type_name -> runink.v1.Retention
-	20, // 12: runink.v1.Configuration.quorum:type_name -> runink.v1.Quorum
-	21, // 13: runink.v1.Configuration.backups:type_name -> runink.v1.SetBackupsRequest
-	22, // 14: runink.v1.Configuration.logs:type_name -> runink.v1.LogReceiver
-	23, // 15: runink.v1.Configuration.traces:type_name -> runink.v1.SetTraceReceiverRequest
-	24, // 16: runink.v1.Configuration.machines:type_name -> runink.v1.AdmitMachineRequest
-	25, // 17: runink.v1.Configuration.boot_programs:type_name -> runink.v1.AllowProgramRequest
-	26, // 18: runink.v1.Configuration.bmcs:type_name -> runink.v1.PutBMCRequest
-	6,  // 19: runink.v1.Configuration.revisions:type_name -> runink.v1.Configuration.RevisionsEntry
-	7,  // 20: runink.v1.NodeLabels.labels:type_name -> runink.v1.NodeLabels.LabelsEntry
-	0,  // 21: runink.v1.ApplyConfigurationRequest.configuration:type_name -> runink.v1.Configuration
-	8,  // 22: runink.v1.ApplyConfigurationRequest.missing_secrets:type_name -> runink.v1.ApplyConfigurationRequest.MissingSecretsEntry
-	5,  // 23: runink.v1.ApplyConfigurationResponse.changes:type_name -> runink.v1.ConfigurationChange
-	27, // 24: runink.v1.ConfigurationChange.before:type_name -> google.protobuf.Any
-	27, // 25: runink.v1.ConfigurationChange.after:type_name -> google.protobuf.Any
-	2,  // 26: runink.v1.ConfigurationService.Export:input_type -> runink.v1.ExportConfigurationRequest
-	3,  // 27: runink.v1.ConfigurationService.Apply:input_type -> runink.v1.ApplyConfigurationRequest
-	0,  // 28: runink.v1.ConfigurationService.Export:output_type -> runink.v1.Configuration
-	4,  // 29: runink.v1.ConfigurationService.Apply:output_type -> runink.v1.ApplyConfigurationResponse
-	28, // [28:30] is the sub-list for method output_type
-	26, // [26:28] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	12, // 3: runink.v1.Configuration.secret_limits:type_name -> runink.v1.LimitSecretRequest
+	13, // 4: runink.v1.Configuration.login:type_name -> runink.v1.SetProviderRequest
+	14, // 5: runink.v1.Configuration.role_bindings:type_name -> runink.v1.BindRequest
+	1,  // 6: runink.v1.Configuration.node_labels:type_name -> runink.v1.NodeLabels
+	15, // 7: runink.v1.Configuration.site:type_name -> runink.v1.Site
+	16, // 8: runink.v1.Configuration.mail:type_name -> runink.v1.MailServer
+	17, // 9: runink.v1.Configuration.notifications:type_name -> runink.v1.PutNoticesRequest
+	18, // 10: runink.v1.Configuration.llm_providers:type_name -> runink.v1.PutLLMProviderRequest
+	19, // 11: runink.v1.Configuration.lineage_endpoints:type_name -> runink.v1.SetLineageEndpointRequest
+	20, // 12: runink.v1.Configuration.retention:type_name -> runink.v1.Retention
+	21, // 13: runink.v1.Configuration.quorum:type_name -> runink.v1.Quorum
+	22, // 14: runink.v1.Configuration.backups:type_name -> runink.v1.SetBackupsRequest
+	23, // 15: runink.v1.Configuration.logs:type_name -> runink.v1.LogReceiver
+	24, // 16: runink.v1.Configuration.traces:type_name -> runink.v1.SetTraceReceiverRequest
+	25, // 17: runink.v1.Configuration.machines:type_name -> runink.v1.AdmitMachineRequest
+	26, // 18: runink.v1.Configuration.boot_programs:type_name -> runink.v1.AllowProgramRequest
+	27, // 19: runink.v1.Configuration.bmcs:type_name -> runink.v1.PutBMCRequest
+	6,  // 20: runink.v1.Configuration.revisions:type_name -> runink.v1.Configuration.RevisionsEntry
+	7,  // 21: runink.v1.NodeLabels.labels:type_name -> runink.v1.NodeLabels.LabelsEntry
+	0,  // 22: runink.v1.ApplyConfigurationRequest.configuration:type_name -> runink.v1.Configuration
+	8,  // 23: runink.v1.ApplyConfigurationRequest.missing_secrets:type_name -> runink.v1.ApplyConfigurationRequest.MissingSecretsEntry
+	5,  // 24: runink.v1.ApplyConfigurationResponse.changes:type_name -> runink.v1.ConfigurationChange
+	28, // 25: runink.v1.ConfigurationChange.before:type_name -> google.protobuf.Any
+	28, // 26: runink.v1.ConfigurationChange.after:type_name -> google.protobuf.Any
+	2,  // 27: runink.v1.ConfigurationService.Export:input_type -> runink.v1.ExportConfigurationRequest
+	3,  // 28: runink.v1.ConfigurationService.Apply:input_type -> runink.v1.ApplyConfigurationRequest
+	0,  // 29: runink.v1.ConfigurationService.Export:output_type -> runink.v1.Configuration
+	4,  // 30: runink.v1.ConfigurationService.Apply:output_type -> runink.v1.ApplyConfigurationResponse
+	29, // [29:31] is the sub-list for method output_type
+	27, // [27:29] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_configuration_proto_init() }

@@ -1219,10 +1219,12 @@ type Key struct {
 	Herd          string                 `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`        // the only herd that the key can access
 	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`        // viewer, runner or admin
 	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`        // human-readable name
-	Expires       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`  // when the key expires; in the year 9999 if it is valid until it is revoked
+	Expires       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`  // when the key expires; in the year 9999 for a netboot key that is in use
 	Created       *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created,proto3" json:"created,omitempty"`  // when the key was created
 	Revoked       bool                   `protobuf:"varint,7,opt,name=revoked,proto3" json:"revoked,omitempty"` // permanently revoked
 	Account       string                 `protobuf:"bytes,8,opt,name=account,proto3" json:"account,omitempty"`  // service account that owns the key, if any
+	Creator       string                 `protobuf:"bytes,9,opt,name=creator,proto3" json:"creator,omitempty"`  // principal that created the key
+	Parent        string                 `protobuf:"bytes,10,opt,name=parent,proto3" json:"parent,omitempty"`   // ID of the API key that created this key, and with which it ends; empty if the key is independent
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1313,6 +1315,20 @@ func (x *Key) GetAccount() string {
 	return ""
 }
 
+func (x *Key) GetCreator() string {
+	if x != nil {
+		return x.Creator
+	}
+	return ""
+}
+
+func (x *Key) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
 type CreateKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
@@ -1321,7 +1337,7 @@ type CreateKeyRequest struct {
 	// The key's role. It is not needed for a service account's key, which has the account's role.
 	Role string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"` // human-readable name
-	// 0 means 30 days. A netboot key is then valid until it is revoked.
+	// 0 means 30 days. A netboot key is then valid for as long as it is used.
 	TtlSeconds    int64  `protobuf:"varint,5,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`
 	Account       string `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"` // service account that will own the key; if empty, the key is its own principal
 	unknownFields protoimpl.UnknownFields
@@ -1692,10 +1708,12 @@ func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
 
 type Secret struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`        // herd whose slices may read the secret
-	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`        // the path that pipelines use in @secret
-	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"` // increases with each new value
-	Updated       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated,proto3" json:"updated,omitempty"`  // when this version was stored
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`           // herd whose slices may read the secret
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`           // the path that pipelines use in @secret
+	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`    // increases with each new value
+	Updated       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated,proto3" json:"updated,omitempty"`     // when this version was stored
+	Pipelines     []string               `protobuf:"bytes,5,rep,name=pipelines,proto3" json:"pipelines,omitempty"` // if not empty, only pipelines with these names may use the secret
+	Accounts      []string               `protobuf:"bytes,6,rep,name=accounts,proto3" json:"accounts,omitempty"`   // if not empty, only runs of these service accounts may use the secret
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1758,6 +1776,99 @@ func (x *Secret) GetUpdated() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Secret) GetPipelines() []string {
+	if x != nil {
+		return x.Pipelines
+	}
+	return nil
+}
+
+func (x *Secret) GetAccounts() []string {
+	if x != nil {
+		return x.Accounts
+	}
+	return nil
+}
+
+type LimitSecretRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
+	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd      string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // herd that owns the secret
+	Path      string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"` // secret path
+	// Names of the pipelines that may use the secret. If it is empty, any pipeline may.
+	Pipelines []string `protobuf:"bytes,4,rep,name=pipelines,proto3" json:"pipelines,omitempty"`
+	// Names of the herd's service accounts whose runs may use the secret. If it is empty, any caller's runs may.
+	Accounts      []string `protobuf:"bytes,5,rep,name=accounts,proto3" json:"accounts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitSecretRequest) Reset() {
+	*x = LimitSecretRequest{}
+	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitSecretRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitSecretRequest) ProtoMessage() {}
+
+func (x *LimitSecretRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitSecretRequest.ProtoReflect.Descriptor instead.
+func (*LimitSecretRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *LimitSecretRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *LimitSecretRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *LimitSecretRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *LimitSecretRequest) GetPipelines() []string {
+	if x != nil {
+		return x.Pipelines
+	}
+	return nil
+}
+
+func (x *LimitSecretRequest) GetAccounts() []string {
+	if x != nil {
+		return x.Accounts
+	}
+	return nil
+}
+
 type PutSecretRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
@@ -1772,7 +1883,7 @@ type PutSecretRequest struct {
 
 func (x *PutSecretRequest) Reset() {
 	*x = PutSecretRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	mi := &file_runink_v1_identity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1895,7 @@ func (x *PutSecretRequest) String() string {
 func (*PutSecretRequest) ProtoMessage() {}
 
 func (x *PutSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	mi := &file_runink_v1_identity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1908,7 @@ func (x *PutSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSecretRequest.ProtoReflect.Descriptor instead.
 func (*PutSecretRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PutSecretRequest) GetRequestId() string {
@@ -1837,7 +1948,7 @@ type ListSecretsRequest struct {
 
 func (x *ListSecretsRequest) Reset() {
 	*x = ListSecretsRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[31]
+	mi := &file_runink_v1_identity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +1960,7 @@ func (x *ListSecretsRequest) String() string {
 func (*ListSecretsRequest) ProtoMessage() {}
 
 func (x *ListSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[31]
+	mi := &file_runink_v1_identity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +1973,7 @@ func (x *ListSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ListSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListSecretsRequest) GetHerd() string {
@@ -1881,7 +1992,7 @@ type ListSecretsResponse struct {
 
 func (x *ListSecretsResponse) Reset() {
 	*x = ListSecretsResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[32]
+	mi := &file_runink_v1_identity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1893,7 +2004,7 @@ func (x *ListSecretsResponse) String() string {
 func (*ListSecretsResponse) ProtoMessage() {}
 
 func (x *ListSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[32]
+	mi := &file_runink_v1_identity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1906,7 +2017,7 @@ func (x *ListSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ListSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListSecretsResponse) GetSecrets() []*Secret {
@@ -1928,7 +2039,7 @@ type DeleteSecretRequest struct {
 
 func (x *DeleteSecretRequest) Reset() {
 	*x = DeleteSecretRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[33]
+	mi := &file_runink_v1_identity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2051,7 @@ func (x *DeleteSecretRequest) String() string {
 func (*DeleteSecretRequest) ProtoMessage() {}
 
 func (x *DeleteSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[33]
+	mi := &file_runink_v1_identity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2064,7 @@ func (x *DeleteSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSecretRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteSecretRequest) GetRequestId() string {
@@ -1985,7 +2096,7 @@ type DeleteSecretResponse struct {
 
 func (x *DeleteSecretResponse) Reset() {
 	*x = DeleteSecretResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[34]
+	mi := &file_runink_v1_identity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2108,7 @@ func (x *DeleteSecretResponse) String() string {
 func (*DeleteSecretResponse) ProtoMessage() {}
 
 func (x *DeleteSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[34]
+	mi := &file_runink_v1_identity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2121,7 @@ func (x *DeleteSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSecretResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{35}
 }
 
 type AuditEntry struct {
@@ -2028,7 +2139,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_runink_v1_identity_proto_msgTypes[35]
+	mi := &file_runink_v1_identity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +2151,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[35]
+	mi := &file_runink_v1_identity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +2164,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AuditEntry) GetIndex() uint64 {
@@ -2120,7 +2231,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[36]
+	mi := &file_runink_v1_identity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2243,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[36]
+	mi := &file_runink_v1_identity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2256,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListAuditRequest) GetAfter() uint64 {
@@ -2192,7 +2303,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[37]
+	mi := &file_runink_v1_identity_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2315,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[37]
+	mi := &file_runink_v1_identity_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2328,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -2316,7 +2427,7 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x12\n" +
-	"\x04herd\x18\x04 \x01(\tR\x04herd\"\xf1\x01\n" +
+	"\x04herd\x18\x04 \x01(\tR\x04herd\"\xa3\x02\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04herd\x18\x02 \x01(\tR\x04herd\x12\x12\n" +
@@ -2325,7 +2436,10 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\aexpires\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x124\n" +
 	"\acreated\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x18\n" +
 	"\arevoked\x18\a \x01(\bR\arevoked\x12\x18\n" +
-	"\aaccount\x18\b \x01(\tR\aaccount\"\xe9\x01\n" +
+	"\aaccount\x18\b \x01(\tR\aaccount\x12\x18\n" +
+	"\acreator\x18\t \x01(\tR\acreator\x12\x16\n" +
+	"\x06parent\x18\n" +
+	" \x01(\tR\x06parent\"\xe9\x01\n" +
 	"\x10CreateKeyRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x12\n" +
@@ -2352,12 +2466,21 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x17\n" +
 	"\x02id\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\"\x13\n" +
-	"\x11RevokeKeyResponse\"\x80\x01\n" +
+	"\x11RevokeKeyResponse\"\xba\x01\n" +
 	"\x06Secret\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x124\n" +
-	"\aupdated\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aupdated\"\xb2\x01\n" +
+	"\aupdated\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aupdated\x12\x1c\n" +
+	"\tpipelines\x18\x05 \x03(\tR\tpipelines\x12\x1a\n" +
+	"\baccounts\x18\x06 \x03(\tR\baccounts\"\xf9\x01\n" +
+	"\x12LimitSecretRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
+	"\x04path\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04path\x120\n" +
+	"\tpipelines\x18\x04 \x03(\tB\x12\xbaH\x0f\x92\x01\f\x10\x80\x02\"\ar\x05\x10\x01\x18\x80\x02R\tpipelines\x12O\n" +
+	"\baccounts\x18\x05 \x03(\tB3\xbaH0\x92\x01-\x10\x80\x02\"(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\baccounts\"\xb2\x01\n" +
 	"\x10PutSecretRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
@@ -2413,11 +2536,12 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\tRevokeKey\x12\x1b.runink.v1.RevokeKeyRequest\x1a\x1c.runink.v1.RevokeKeyResponse\x12R\n" +
 	"\rListOperators\x12\x1f.runink.v1.ListOperatorsRequest\x1a .runink.v1.ListOperatorsResponse\x12A\n" +
 	"\vPutOperator\x12\x1d.runink.v1.PutOperatorRequest\x1a\x13.runink.v1.Operator\x12G\n" +
-	"\x0eRevokeOperator\x12 .runink.v1.RevokeOperatorRequest\x1a\x13.runink.v1.Operator2\xd8\x01\n" +
+	"\x0eRevokeOperator\x12 .runink.v1.RevokeOperatorRequest\x1a\x13.runink.v1.Operator2\x93\x02\n" +
 	"\rSecretService\x125\n" +
 	"\x03Put\x12\x1b.runink.v1.PutSecretRequest\x1a\x11.runink.v1.Secret\x12E\n" +
 	"\x04List\x12\x1d.runink.v1.ListSecretsRequest\x1a\x1e.runink.v1.ListSecretsResponse\x12I\n" +
-	"\x06Delete\x12\x1e.runink.v1.DeleteSecretRequest\x1a\x1f.runink.v1.DeleteSecretResponse2Q\n" +
+	"\x06Delete\x12\x1e.runink.v1.DeleteSecretRequest\x1a\x1f.runink.v1.DeleteSecretResponse\x129\n" +
+	"\x05Limit\x12\x1d.runink.v1.LimitSecretRequest\x1a\x11.runink.v1.Secret2Q\n" +
 	"\fAuditService\x12A\n" +
 	"\x04List\x12\x1b.runink.v1.ListAuditRequest\x1a\x1c.runink.v1.ListAuditResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
@@ -2433,7 +2557,7 @@ func file_runink_v1_identity_proto_rawDescGZIP() []byte {
 	return file_runink_v1_identity_proto_rawDescData
 }
 
-var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_runink_v1_identity_proto_goTypes = []any{
 	(*HerdMaskRequest)(nil),       // 0: runink.v1.HerdMaskRequest
 	(*HerdEgressRequest)(nil),     // 1: runink.v1.HerdEgressRequest
@@ -2465,39 +2589,40 @@ var file_runink_v1_identity_proto_goTypes = []any{
 	(*RevokeKeyRequest)(nil),      // 27: runink.v1.RevokeKeyRequest
 	(*RevokeKeyResponse)(nil),     // 28: runink.v1.RevokeKeyResponse
 	(*Secret)(nil),                // 29: runink.v1.Secret
-	(*PutSecretRequest)(nil),      // 30: runink.v1.PutSecretRequest
-	(*ListSecretsRequest)(nil),    // 31: runink.v1.ListSecretsRequest
-	(*ListSecretsResponse)(nil),   // 32: runink.v1.ListSecretsResponse
-	(*DeleteSecretRequest)(nil),   // 33: runink.v1.DeleteSecretRequest
-	(*DeleteSecretResponse)(nil),  // 34: runink.v1.DeleteSecretResponse
-	(*AuditEntry)(nil),            // 35: runink.v1.AuditEntry
-	(*ListAuditRequest)(nil),      // 36: runink.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),     // 37: runink.v1.ListAuditResponse
-	nil,                           // 38: runink.v1.WhoAmIResponse.RolesEntry
-	nil,                           // 39: runink.v1.AuditEntry.DetailEntry
-	(*Resources)(nil),             // 40: runink.v1.Resources
-	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+	(*LimitSecretRequest)(nil),    // 30: runink.v1.LimitSecretRequest
+	(*PutSecretRequest)(nil),      // 31: runink.v1.PutSecretRequest
+	(*ListSecretsRequest)(nil),    // 32: runink.v1.ListSecretsRequest
+	(*ListSecretsResponse)(nil),   // 33: runink.v1.ListSecretsResponse
+	(*DeleteSecretRequest)(nil),   // 34: runink.v1.DeleteSecretRequest
+	(*DeleteSecretResponse)(nil),  // 35: runink.v1.DeleteSecretResponse
+	(*AuditEntry)(nil),            // 36: runink.v1.AuditEntry
+	(*ListAuditRequest)(nil),      // 37: runink.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),     // 38: runink.v1.ListAuditResponse
+	nil,                           // 39: runink.v1.WhoAmIResponse.RolesEntry
+	nil,                           // 40: runink.v1.AuditEntry.DetailEntry
+	(*Resources)(nil),             // 41: runink.v1.Resources
+	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
 }
 var file_runink_v1_identity_proto_depIdxs = []int32{
-	40, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
-	40, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
+	41, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
+	41, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
 	2,  // 2: runink.v1.PutHerdRequest.herd:type_name -> runink.v1.Herd
 	2,  // 3: runink.v1.ListHerdsResponse.herds:type_name -> runink.v1.Herd
-	41, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
-	41, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
+	42, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
+	42, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
 	9,  // 6: runink.v1.ListOperatorsResponse.operators:type_name -> runink.v1.Operator
-	41, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
-	38, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
+	42, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
+	39, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
 	20, // 9: runink.v1.WhoCanResponse.holders:type_name -> runink.v1.RoleHolder
-	41, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
-	41, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
+	42, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
+	42, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
 	21, // 12: runink.v1.CreateKeyResponse.key:type_name -> runink.v1.Key
 	21, // 13: runink.v1.ListKeysResponse.keys:type_name -> runink.v1.Key
-	41, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
+	42, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
 	29, // 15: runink.v1.ListSecretsResponse.secrets:type_name -> runink.v1.Secret
-	41, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
-	39, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
-	35, // 18: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
+	42, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
+	40, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
+	36, // 18: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
 	3,  // 19: runink.v1.HerdService.Put:input_type -> runink.v1.PutHerdRequest
 	4,  // 20: runink.v1.HerdService.Get:input_type -> runink.v1.GetHerdRequest
 	5,  // 21: runink.v1.HerdService.List:input_type -> runink.v1.ListHerdsRequest
@@ -2514,32 +2639,34 @@ var file_runink_v1_identity_proto_depIdxs = []int32{
 	10, // 32: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
 	12, // 33: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
 	13, // 34: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
-	30, // 35: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
-	31, // 36: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
-	33, // 37: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
-	36, // 38: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
-	2,  // 39: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
-	2,  // 40: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
-	6,  // 41: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
-	8,  // 42: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
-	2,  // 43: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
-	2,  // 44: runink.v1.HerdService.Mask:output_type -> runink.v1.Herd
-	15, // 45: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
-	17, // 46: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
-	19, // 47: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
-	23, // 48: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
-	25, // 49: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
-	21, // 50: runink.v1.IdentityService.RenewKey:output_type -> runink.v1.Key
-	28, // 51: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
-	11, // 52: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
-	9,  // 53: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
-	9,  // 54: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
-	29, // 55: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
-	32, // 56: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
-	34, // 57: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
-	37, // 58: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
-	39, // [39:59] is the sub-list for method output_type
-	19, // [19:39] is the sub-list for method input_type
+	31, // 35: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
+	32, // 36: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
+	34, // 37: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
+	30, // 38: runink.v1.SecretService.Limit:input_type -> runink.v1.LimitSecretRequest
+	37, // 39: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
+	2,  // 40: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
+	2,  // 41: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
+	6,  // 42: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
+	8,  // 43: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
+	2,  // 44: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
+	2,  // 45: runink.v1.HerdService.Mask:output_type -> runink.v1.Herd
+	15, // 46: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
+	17, // 47: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
+	19, // 48: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
+	23, // 49: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
+	25, // 50: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
+	21, // 51: runink.v1.IdentityService.RenewKey:output_type -> runink.v1.Key
+	28, // 52: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
+	11, // 53: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
+	9,  // 54: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
+	9,  // 55: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
+	29, // 56: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
+	33, // 57: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
+	35, // 58: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
+	29, // 59: runink.v1.SecretService.Limit:output_type -> runink.v1.Secret
+	38, // 60: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
+	40, // [40:61] is the sub-list for method output_type
+	19, // [19:40] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
 	19, // [19:19] is the sub-list for extension extendee
 	0,  // [0:19] is the sub-list for field type_name
@@ -2557,7 +2684,7 @@ func file_runink_v1_identity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_identity_proto_rawDesc), len(file_runink_v1_identity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

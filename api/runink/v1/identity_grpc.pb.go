@@ -804,6 +804,7 @@ const (
 	SecretService_Put_FullMethodName    = "/runink.v1.SecretService/Put"
 	SecretService_List_FullMethodName   = "/runink.v1.SecretService/List"
 	SecretService_Delete_FullMethodName = "/runink.v1.SecretService/Delete"
+	SecretService_Limit_FullMethodName  = "/runink.v1.SecretService/Limit"
 )
 
 // SecretServiceClient is the client API for SecretService service.
@@ -818,6 +819,8 @@ type SecretServiceClient interface {
 	List(ctx context.Context, in *ListSecretsRequest, opts ...grpc.CallOption) (*ListSecretsResponse, error)
 	// Delete removes a secret and all of its versions.
 	Delete(ctx context.Context, in *DeleteSecretRequest, opts ...grpc.CallOption) (*DeleteSecretResponse, error)
+	// Limit sets which runs may use a secret. The limit also applies to later values of the secret.
+	Limit(ctx context.Context, in *LimitSecretRequest, opts ...grpc.CallOption) (*Secret, error)
 }
 
 type secretServiceClient struct {
@@ -858,6 +861,16 @@ func (c *secretServiceClient) Delete(ctx context.Context, in *DeleteSecretReques
 	return out, nil
 }
 
+func (c *secretServiceClient) Limit(ctx context.Context, in *LimitSecretRequest, opts ...grpc.CallOption) (*Secret, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Secret)
+	err := c.cc.Invoke(ctx, SecretService_Limit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SecretServiceServer is the server API for SecretService service.
 // All implementations must embed UnimplementedSecretServiceServer
 // for forward compatibility.
@@ -870,6 +883,8 @@ type SecretServiceServer interface {
 	List(context.Context, *ListSecretsRequest) (*ListSecretsResponse, error)
 	// Delete removes a secret and all of its versions.
 	Delete(context.Context, *DeleteSecretRequest) (*DeleteSecretResponse, error)
+	// Limit sets which runs may use a secret. The limit also applies to later values of the secret.
+	Limit(context.Context, *LimitSecretRequest) (*Secret, error)
 	mustEmbedUnimplementedSecretServiceServer()
 }
 
@@ -888,6 +903,9 @@ func (UnimplementedSecretServiceServer) List(context.Context, *ListSecretsReques
 }
 func (UnimplementedSecretServiceServer) Delete(context.Context, *DeleteSecretRequest) (*DeleteSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
+}
+func (UnimplementedSecretServiceServer) Limit(context.Context, *LimitSecretRequest) (*Secret, error) {
+	return nil, status.Error(codes.Unimplemented, "method Limit not implemented")
 }
 func (UnimplementedSecretServiceServer) mustEmbedUnimplementedSecretServiceServer() {}
 func (UnimplementedSecretServiceServer) testEmbeddedByValue()                       {}
@@ -964,6 +982,24 @@ func _SecretService_Delete_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SecretService_Limit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LimitSecretRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SecretServiceServer).Limit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SecretService_Limit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SecretServiceServer).Limit(ctx, req.(*LimitSecretRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SecretService_ServiceDesc is the grpc.ServiceDesc for SecretService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -982,6 +1018,10 @@ var SecretService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Delete",
 			Handler:    _SecretService_Delete_Handler,
+		},
+		{
+			MethodName: "Limit",
+			Handler:    _SecretService_Limit_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

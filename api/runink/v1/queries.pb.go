@@ -405,10 +405,13 @@ func (x *TableReference) GetCandidates() []string {
 }
 
 type ResolveQueryResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Query         uint64                 `protobuf:"varint,1,opt,name=query,proto3" json:"query,omitempty"`                 // number of the record in the query log, or 0 if no table exists
-	Tables        []*QueryTable          `protobuf:"bytes,2,rep,name=tables,proto3" json:"tables,omitempty"`                // those that exist, each once
-	MayRun        bool                   `protobuf:"varint,3,opt,name=may_run,json=mayRun,proto3" json:"may_run,omitempty"` // the caller may submit runs in the herd
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Query  uint64                 `protobuf:"varint,1,opt,name=query,proto3" json:"query,omitempty"`                 // number of the record in the query log, or 0 if no table exists
+	Tables []*QueryTable          `protobuf:"bytes,2,rep,name=tables,proto3" json:"tables,omitempty"`                // those that exist, each once
+	MayRun bool                   `protobuf:"varint,3,opt,name=may_run,json=mayRun,proto3" json:"may_run,omitempty"` // the caller may submit runs in the herd
+	// Changes when the herd erases a person's data, and when the caller gains or loses access to personal data. A program
+	// must then discard the results that it has not delivered yet.
+	AccessVersion string `protobuf:"bytes,4,opt,name=access_version,json=accessVersion,proto3" json:"access_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +465,13 @@ func (x *ResolveQueryResponse) GetMayRun() bool {
 		return x.MayRun
 	}
 	return false
+}
+
+func (x *ResolveQueryResponse) GetAccessVersion() string {
+	if x != nil {
+		return x.AccessVersion
+	}
+	return ""
 }
 
 type ReadQueryFilesRequest struct {
@@ -870,11 +880,12 @@ const file_runink_v1_queries_proto_rawDesc = "" +
 	"\x0eTableReference\x12(\n" +
 	"\n" +
 	"candidates\x18\x01 \x03(\tB\b\xbaH\x05\x92\x01\x02\x10@R\n" +
-	"candidates\"t\n" +
+	"candidates\"\x9b\x01\n" +
 	"\x14ResolveQueryResponse\x12\x14\n" +
 	"\x05query\x18\x01 \x01(\x04R\x05query\x12-\n" +
 	"\x06tables\x18\x02 \x03(\v2\x15.runink.v1.QueryTableR\x06tables\x12\x17\n" +
-	"\amay_run\x18\x03 \x01(\bR\x06mayRun\"\x95\x01\n" +
+	"\amay_run\x18\x03 \x01(\bR\x06mayRun\x12%\n" +
+	"\x0eaccess_version\x18\x04 \x01(\tR\raccessVersion\"\x95\x01\n" +
 	"\x15ReadQueryFilesRequest\x12\x1b\n" +
 	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x14\n" +
 	"\x05query\x18\x02 \x01(\x04R\x05query\x12\x1d\n" +

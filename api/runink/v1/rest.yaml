@@ -159,6 +159,9 @@ http:
       get: /v1/herds/{herd}/secrets
     - selector: runink.v1.SecretService.Delete
       delete: /v1/herds/{herd}/secrets/{path=**}
+    - selector: runink.v1.SecretService.Limit
+      put: /v1/herds/{herd}/secret-limits/{path=**}
+      body: "*"
 
     - selector: runink.v1.AuditService.List
       get: /v1/audit
