@@ -19,8 +19,8 @@ import (
 // listenFlags holds the flags of `runink sql --listen`.
 type listenFlags struct {
 	sqlendpoint.Config
-	memory, cacheSize string
-	set               *pflag.FlagSet
+	memory, disk, cacheSize string
+	set                     *pflag.FlagSet
 }
 
 func addListenFlags(c *cobra.Command) {
@@ -30,7 +30,9 @@ func addListenFlags(c *cobra.Command) {
 	f.set.StringVar(&f.KeyFile, "key", "", "with --listen, the PEM `FILE` with the certificate's private key")
 	f.set.IntVar(&f.MaxConnections, "max-connections", 100, "with --listen, the maximum number of sessions")
 	f.set.IntVar(&f.MaxQueries, "max-queries", 8, "with --listen, how many queries run at once; others wait")
+	f.set.IntVar(&f.MaxCursors, "max-cursors", 16, "with --listen, how many unfinished cursors of a herd can be idle; a session gets half")
 	f.set.StringVar(&f.memory, "query-memory", "1Gi", "with --listen, the memory limit of each query")
+	f.set.StringVar(&f.disk, "query-disk", "4Gi", "with --listen, the limit on the temporary files of each query")
 	f.set.DurationVar(&f.QueryTimeout, "query-timeout", 5*time.Minute, "with --listen, the time limit of each query")
 	f.set.DurationVar(&f.IdleTimeout, "idle-timeout", time.Hour, "with --listen, how long an idle session stays open")
 	f.set.StringVar(&f.CacheDir, "cache-dir", "", "with --listen, the directory for copies of tables (default: in the user's cache directory)")
@@ -74,11 +76,14 @@ func (f *listenFlags) complete(c *cobra.Command) (err error) {
 	if (f.CertFile == "") != (f.KeyFile == "") {
 		return badUsage(c, "--cert and --key must be used together")
 	}
-	if f.MaxConnections < 1 || f.MaxQueries < 1 || f.QueryTimeout <= 0 || f.IdleTimeout <= 0 {
-		return badUsage(c, "--max-connections, --max-queries, --query-timeout and --idle-timeout must be positive")
+	if f.MaxConnections < 1 || f.MaxQueries < 1 || f.MaxCursors < 1 || f.QueryTimeout <= 0 || f.IdleTimeout <= 0 {
+		return badUsage(c, "--max-connections, --max-queries, --max-cursors, --query-timeout and --idle-timeout must be positive")
 	}
 	if f.QueryMemory, err = units.ParseSize(f.memory); err != nil || f.QueryMemory < minMemory {
 		return badUsage(c, "--query-memory: expected a size of at least %s, got %q", units.Size(minMemory), f.memory)
+	}
+	if f.QueryDisk, err = units.ParseSize(f.disk); err != nil || f.QueryDisk <= 0 {
+		return badUsage(c, "--query-disk: expected a size such as 4Gi, got %q", f.disk)
 	}
 	if f.CacheSize, err = units.ParseSize(f.cacheSize); err != nil || f.CacheSize <= 0 {
 		return badUsage(c, "--cache-size: expected a size such as 10Gi, got %q", f.cacheSize)

@@ -90,6 +90,6 @@ func All(externalAddress *address.Manager) service.Set {
 		rollouts.Service(),
 		configuration.Service(),
 		tables.Service(),
-		queries.Service(),
+		queries.Service(forgetting.Revision),
 	}
 }

@@ -36,6 +36,7 @@ type Options struct {
 	Secrets     map[string]string
 	SecretFiles map[string]string
 	TempDir     string
+	Scratch     scratch.Space                 // as in engine.Job; if nil, files in TempDir
 	Inputs      map[string]string             // source files by block, overriding the blocks' URIs
 	Progress    func(map[string]engine.Count) // called once, at the end; may be nil
 	// Connectors serves the blocks that use a connector. It may be nil if the plan has none.
@@ -326,7 +327,7 @@ func (l *localRun) job(ctx context.Context, s *plan.Slice, paths map[string]stri
 	}
 	job := engine.Job{
 		Plan: l.plan, Slice: s.Name, Run: "local", Epoch: 1, Program: l.program, Env: env,
-		Workers: l.opt.Workers, Memory: l.opt.Memory, Scratch: scratch.Dir(l.opt.TempDir), Files: names, Datasets: datasets, Running: l.opt.Running, NoDigests: true, ShownWarnings: l.opt.ShownWarnings,
+		Workers: l.opt.Workers, Memory: l.opt.Memory, Scratch: cmp.Or(l.opt.Scratch, scratch.Dir(l.opt.TempDir)), Files: names, Datasets: datasets, Running: l.opt.Running, NoDigests: true, ShownWarnings: l.opt.ShownWarnings,
 		Inputs: map[string]files.Source{}, Outputs: map[string]io.Writer{}, Send: l.senders, Receive: l.receivers, Stage: l.stageChunks,
 	}
 	if l.opt.Note != nil {

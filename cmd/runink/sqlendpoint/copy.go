@@ -73,7 +73,7 @@ func (c *session) copyOut(ctx context.Context, s *syntax.Copy, p *portal) error 
 		c.send(&pgproto3.CopyData{Data: f.appendRow(nil, names)})
 	}
 	encoder := newEncoder(result.columns(), formats{code})
-	count, err := c.eachRow(result, 0, func(values [][]byte) error {
+	count, err := c.eachRow(ctx, result, 0, func(values [][]byte) error {
 		values, err := encoder.encode(values)
 		if err == nil {
 			pending = f.appendRow(pending, values)

@@ -15,6 +15,7 @@ import (
 // The codes are those of appendix A of PostgreSQL's manual.
 const (
 	codeWarning            = "01000"
+	codeConnectionFailure  = "08006"
 	codeProtocolViolation  = "08P01"
 	codeNotSupported       = "0A000"
 	codeInvalidValue       = "22023"
@@ -40,6 +41,7 @@ const (
 	codeOutOfMemory        = "53200"
 	codeTooManyConnections = "53300"
 	codeLimit              = "53400"
+	codeTooLarge           = "54000"
 	codeWrongState         = "55000"
 	codeFixedSetting       = "55P02"
 	codeCanceled           = "57014"

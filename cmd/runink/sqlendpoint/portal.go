@@ -32,6 +32,8 @@ type portal struct {
 // rows is a result.
 type rows interface {
 	columns() []worker.Column
+	// resume must be called before the rows for a request of the client are read.
+	resume(context.Context) error
 	// next returns the values as text, which are valid until the next call. After the last row, it always returns io.EOF.
 	next() ([][]byte, error)
 	close()
@@ -131,7 +133,7 @@ func (c *session) execute(ctx context.Context, p *portal, maxRows int) error {
 	}
 	encoder := newEncoder(p.rows.columns(), p.formats)
 	var row pgproto3.DataRow
-	count, err := c.eachRow(p.rows, maxRows, func(values [][]byte) (err error) {
+	count, err := c.eachRow(ctx, p.rows, maxRows, func(values [][]byte) (err error) {
 		if row.Values, err = encoder.encode(values); err == nil {
 			c.send(&row)
 		}
@@ -156,7 +158,10 @@ func (c *session) execute(ctx context.Context, p *portal, maxRows int) error {
 }
 
 // eachRow calls use for at most limit rows, unless that is 0. It stops if the client is gone.
-func (c *session) eachRow(r rows, limit int, use func([][]byte) error) (count int, _ error) {
+func (c *session) eachRow(ctx context.Context, r rows, limit int, use func([][]byte) error) (count int, _ error) {
+	if err := r.resume(ctx); err != nil {
+		return 0, err
+	}
 	for ; limit == 0 || count < limit; count++ {
 		values, err := r.next()
 		if errors.Is(err, io.EOF) {
@@ -262,7 +267,7 @@ func (c *session) move(ctx context.Context, s *syntax.Fetch) error {
 	if err != nil {
 		return err
 	}
-	count, err := c.eachRow(r, 0, func([][]byte) error { return nil })
+	count, err := c.eachRow(ctx, r, 0, func([][]byte) error { return nil })
 	if err == nil {
 		c.complete("MOVE %d", count)
 	}
@@ -322,5 +327,7 @@ func (v *singleValue) next() ([][]byte, error) {
 	v.isRead = true
 	return [][]byte{[]byte(v.value)}, nil
 }
+
+func (*singleValue) resume(context.Context) error { return nil }
 
 func (*singleValue) close() {}

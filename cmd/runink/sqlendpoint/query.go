@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -25,7 +26,7 @@ import (
 // query is the execution of a statement. It implements rows.
 //
 // The pipe from the worker limits how far it runs ahead of the client. A worker with a small result thus exits, and frees its
-// place among the running queries, even if a cursor stays open.
+// part of the session's share, even if a cursor stays open.
 type query struct {
 	session *session
 	ctx     context.Context
@@ -45,6 +46,8 @@ type query struct {
 	body   []byte
 	row    pgproto3.DataRow
 	err    error // what ended the rows
+	// withdrawn is set if the rows must not be delivered, not even those that the process has already written.
+	withdrawn atomic.Pointer[error]
 }
 
 // maxResolutions limits how often a query starts again because a compaction, an erasure or a mark has changed its files.
@@ -67,7 +70,12 @@ func (c *session) tryQuery(ctx context.Context, deadline time.Time, text *syntax
 	q.ctx, q.cancel = context.WithCancelCause(timed)
 	context.AfterFunc(q.ctx, stopTimer)
 	c.active.Store(q)
-	q.request = &worker.Request{Session: c.catalogSession(), Text: text.Text, Params: p.params, OnlyDescribe: p.onlyDescribes, Memory: c.server.QueryMemory}
+	q.request = &worker.Request{Session: c.catalogSession(), Text: text.Text, Params: p.params, OnlyDescribe: p.onlyDescribes, Memory: c.server.QueryMemory, Disk: c.server.QueryDisk}
+	if err := c.share.enter(q); err != nil {
+		q.close()
+		return nil, err
+	}
+	c.current = q
 	err := q.start(text)
 	if err == nil {
 		_, err = q.read()
@@ -80,15 +88,10 @@ func (c *session) tryQuery(ctx context.Context, deadline time.Time, text *syntax
 	return q, nil
 }
 
-// start waits for a place among the running queries, and sends the request to a process.
+// start sends the request to a process.
 func (q *query) start(text *syntax.QueryText) (err error) {
 	const bufferSize = 64 << 10
 	s := q.session.server
-	select {
-	case s.running <- struct{}{}:
-	case <-q.ctx.Done():
-		return q.ctx.Err()
-	}
 	if q.request.Dir, err = os.MkdirTemp(s.cache.dir, "query-"); err == nil {
 		q.process, err = s.takeProcess()
 	}
@@ -116,7 +119,7 @@ func (q *query) release() {
 	if err := os.RemoveAll(q.request.Dir); err != nil {
 		s.Log.Warn("cannot remove the files of a query", "err", err)
 	}
-	<-s.running
+	q.session.share.leave(q)
 	wake.Up(s.queryEnded)
 }
 
@@ -129,8 +132,34 @@ func (q *query) write(v any) error {
 
 func (q *query) columns() []worker.Column { return q.result }
 
+// resume precedes each request for rows. The client may have lost its access since the previous one.
+func (q *query) resume(ctx context.Context) error {
+	c := q.session
+	c.active.Store(q)
+	if c.current == q {
+		return nil
+	}
+	if err := c.checkAccess(ctx); err != nil {
+		return err
+	}
+	if q.ctx.Err() == nil { // Otherwise the process is being killed, and next reports why.
+		if err := c.share.resume(q); err != nil {
+			return err
+		}
+	}
+	c.current = q
+	return nil
+}
+
+func (q *query) withdraw(reason error) {
+	q.withdrawn.Store(&reason)
+	q.cancel(reason)
+}
+
 func (q *query) next() (values [][]byte, _ error) {
-	q.session.active.Store(q)
+	if reason := q.withdrawn.Load(); reason != nil {
+		return nil, *reason
+	}
 	if q.err == nil {
 		values, q.err = q.read()
 	}
@@ -203,6 +232,7 @@ func (q *query) close() {
 	closed := failure(codeUnknownCursor, "", "the cursor has been closed")
 	q.err = cmp.Or(q.err, closed)
 	q.cancel(closed)
+	q.session.accessVersions.Delete(q)
 	if q.process != nil {
 		q.stop()
 		<-q.released

@@ -20,10 +20,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
-	"golang.org/x/net/netutil"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/sqlcmd/worker"
+	"github.com/runink/runink/internal/accept"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/pki"
@@ -36,7 +37,8 @@ type Config struct {
 	CertFile, KeyFile string
 
 	MaxConnections, MaxQueries int
-	QueryMemory                int64
+	MaxCursors                 int // for each herd, the idle cursors whose processes are alive
+	QueryMemory, QueryDisk     int64
 	QueryTimeout, IdleTimeout  time.Duration
 
 	CacheDir  string
@@ -66,7 +68,10 @@ type Server struct {
 	listener net.Listener
 	tls      *tls.Config // nil without a certificate
 	cache    *cache
-	running  chan struct{} // has an element for each query
+
+	connections, running *places
+	cursors              *bounded.Slots
+
 	// keepSpare sends on spare, and receives from queryEnded.
 	spare      chan *process
 	queryEnded chan struct{}
@@ -76,12 +81,11 @@ type Server struct {
 	lastID   uint32
 }
 
-// spareConnections is the number of connections beyond MaxConnections that may be starting, or cancelling a query.
-const spareConnections = 64
-
 // Listen opens the address and the cache. api must have no credentials of its own. The caller must then call Serve.
 func Listen(ctx context.Context, cfg Config, api v1.QueryServiceClient) (*Server, error) {
-	s := &Server{Config: cfg, api: api, running: make(chan struct{}, cfg.MaxQueries), sessions: map[uint32]*session{}}
+	s := &Server{Config: cfg, api: api, sessions: map[uint32]*session{}}
+	s.connections, s.running = newPlaces(cfg.MaxConnections), newPlaces(cfg.MaxQueries)
+	s.cursors = bounded.NewSlots(0, cfg.MaxCursors)
 	s.spare, s.queryEnded = make(chan *process), make(chan struct{}, 1)
 	addr, err := net.ResolveTCPAddr("tcp", cfg.Address)
 	switch {
@@ -98,7 +102,7 @@ func Listen(ctx context.Context, cfg Config, api v1.QueryServiceClient) (*Server
 	if err != nil {
 		return nil, errs.WrapAs(errs.Invalid, "", err)
 	}
-	s.listener = netutil.LimitListener(l, cfg.MaxConnections+spareConnections)
+	s.listener = l
 	if s.cache, err = openCache(cfg.CacheDir, cfg.CacheSize); err != nil {
 		return nil, errors.Join(errs.WrapAs(errs.Invalid, "open the cache", err), l.Close())
 	}
@@ -117,14 +121,11 @@ func (s *Server) Serve(ctx context.Context) error {
 		<-ctx.Done()
 		s.listener.Close()
 	})
-	for ctx.Err() == nil {
-		conn, err := s.listener.Accept()
-		if err == nil {
-			wg.Go(func() { s.serveConnection(ctx, conn) })
-		} else if retry.Sleep(ctx, time.Second) == nil {
-			s.Log.Warn("cannot accept a connection", "err", err)
+	accept.Run(ctx, s.listener, startupTimeout, s.Log, func(startCtx context.Context, conn net.Conn) {
+		if c := s.startSession(startCtx, conn); c != nil {
+			wg.Go(func() { c.finish(ctx, c.run(ctx)) })
 		}
-	}
+	})
 	wg.Wait()
 	return errs.Wrap("remove the cache", s.cache.close())
 }
@@ -141,9 +142,11 @@ func (s *Server) expireCache(ctx context.Context) {
 func (s *Server) admit(session *session) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.sessions) >= s.MaxConnections {
+	release, ok := s.connections.tryTake(session.herd)
+	if !ok {
 		return failure(codeTooManyConnections, "close a connection, or raise --max-connections", "the endpoint already has %d connections", len(s.sessions))
 	}
+	session.releaseConnection = release
 	for session.key.ProcessID == 0 || s.sessions[session.key.ProcessID] != nil {
 		s.lastID++
 		session.key.ProcessID = s.lastID % (1 << 31)
@@ -157,7 +160,10 @@ func (s *Server) admit(session *session) error {
 func (s *Server) remove(session *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.sessions, session.key.ProcessID)
+	if session.releaseConnection != nil {
+		session.releaseConnection()
+		delete(s.sessions, session.key.ProcessID)
+	}
 }
 
 func (s *Server) cancel(request *pgproto3.CancelRequest) {

@@ -2,17 +2,20 @@ package sqlendpoint
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/sql/syntax"
 )
 
@@ -25,11 +28,12 @@ const (
 	maxSavepoints    = 1_000
 )
 
-// session is a connection. Only its own goroutine uses it, except for key and active.
+// session is a connection. Only its own goroutine uses it, except for key, active, share and accessVersions.
 type session struct {
 	server *Server
-	conn   net.Conn
-	in     *pgproto3.Backend
+	socket net.Conn
+	conn   net.Conn // socket, or TLS over it
+	in     *input
 	// out keeps its first error, so send need not return one.
 	out *bufio.Writer
 
@@ -37,6 +41,13 @@ type session struct {
 	key                       pgproto3.BackendKeyData
 	// active is the query that a request to cancel would end, or nil.
 	active atomic.Pointer[query]
+
+	releaseConnection func() // nil until the session is admitted
+	share             *share
+	// current is the query whose rows may be read without calling resume. It is nil once the client has had to answer.
+	current *query
+	// accessVersions maps each open *query to the access version that the API gave it.
+	accessVersions sync.Map
 
 	prepared map[string]*prepared
 	portals  map[string]*portal // including cursors
@@ -50,9 +61,13 @@ type session struct {
 
 // serve handles messages until the session ends. It returns io.EOF if the client has ended it.
 func (c *session) serve(ctx context.Context) error {
-	c.in.SetMaxBodyLen(maxMessageSize)
 	for {
-		message, err := c.receive()
+		message, err := c.receive(ctx)
+		if skipped, ok := errors.AsType[*tooLarge](err); ok {
+			if err = c.refuse(skipped); err == nil {
+				continue
+			}
+		}
 		if err != nil {
 			return err
 		}
@@ -63,7 +78,7 @@ func (c *session) serve(ctx context.Context) error {
 			c.skipsToSync = false
 			err = c.ready()
 		case *pgproto3.Flush:
-			err = c.out.Flush()
+			err = c.flush()
 		case *pgproto3.CopyData, *pgproto3.CopyDone, *pgproto3.CopyFail: // They may follow a refused COPY FROM.
 		case *pgproto3.Query:
 			if !c.skipsToSync {
@@ -85,13 +100,31 @@ func (c *session) serve(ctx context.Context) error {
 	}
 }
 
-func (c *session) receive() (pgproto3.FrontendMessage, error) {
+// refuse answers a message that was too large, as if it had failed.
+func (c *session) refuse(m *tooLarge) error {
+	const kindQuery, kindCopyData = 'Q', 'd'
+	if c.skipsToSync || m.kind == kindCopyData {
+		return nil
+	}
+	c.report(m.refusal())
+	if m.kind == kindQuery {
+		return c.ready()
+	}
+	c.skipsToSync = true
+	return c.out.Flush()
+}
+
+func (c *session) receive(ctx context.Context) (pgproto3.FrontendMessage, error) {
 	c.active.Store(nil)
-	if err := c.conn.SetReadDeadline(time.Now().Add(c.server.IdleTimeout)); err != nil {
+	// This order ensures that the deadline cannot replace the one with which run interrupts the read.
+	if err := cmp.Or(c.conn.SetReadDeadline(time.Now().Add(c.server.IdleTimeout)), context.Cause(ctx)); err != nil {
 		return nil, err
 	}
-	switch message, err := c.in.Receive(); {
-	case err == nil, errors.Is(err, io.ErrUnexpectedEOF):
+	message, err := c.in.receive(maxMessageSize)
+	switch _, isSkipped := errors.AsType[*tooLarge](err); {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err == nil, isSkipped, errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF):
 		return message, err
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return nil, failure(codeIdleTimeout, "", "terminating connection after %s of idleness", c.server.IdleTimeout)
@@ -134,6 +167,13 @@ func (c *session) ready() error {
 	}
 	c.reportSettings()
 	c.send(&pgproto3.ReadyForQuery{TxStatus: c.status})
+	return c.flush()
+}
+
+// flush sends the responses, after which the client may be idle for any time.
+func (c *session) flush() error {
+	c.current = nil
+	_ = c.share.pause() // A cursor beyond the limit keeps its place, and the session's next query reports the limit.
 	return c.out.Flush()
 }
 

@@ -11,13 +11,12 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 	"google.golang.org/grpc/metadata"
 
-	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -26,40 +25,66 @@ const (
 	maxPasswordSize = 16 << 10
 )
 
-func (s *Server) serveConnection(ctx context.Context, conn net.Conn) {
-	defer conn.Close()
+// startSession returns nil if the connection has ended instead.
+func (s *Server) startSession(ctx context.Context, conn net.Conn) *session {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	c := &session{server: s, prepared: map[string]*prepared{}, portals: map[string]*portal{}, status: idle}
+	c := &session{server: s, socket: conn, prepared: map[string]*prepared{}, portals: map[string]*portal{}, status: idle}
 	c.use(conn)
-	err := c.run(ctx)
+	if err := c.recovering(ctx, c.start); err != nil {
+		c.finish(ctx, err)
+		return nil
+	}
+	return c
+}
+
+// run serves a session that has started, and returns why it has ended.
+func (c *session) run(ctx context.Context) error {
+	defer context.AfterFunc(ctx, func() { c.socket.Close() })()
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
+	ctx, end := context.WithCancelCause(c.withPassword(ctx))
+	defer end(nil)
+	watchers.Go(func() { watchConnection(ctx, c.socket, end) })
+	watchers.Go(func() { c.watchAccess(ctx, end) })
+	watchers.Go(func() {
+		<-ctx.Done()
+		_ = c.socket.SetReadDeadline(time.Unix(1, 0)) // It fails only if the socket is closed, which also ends a read.
+	})
+	return c.recovering(ctx, c.serve)
+}
+
+// finish frees what a session holds, and tells the client why it has ended.
+func (c *session) finish(ctx context.Context, err error) {
+	defer c.socket.Close()
 	c.closePortals(func(*portal) bool { return true })
-	s.remove(c)
+	c.server.remove(c)
 	if errs.IsAny(err, io.EOF, io.ErrUnexpectedEOF) || ctx.Err() != nil {
 		return
 	}
 	c.send(errorResponse("FATAL", err))
-	s.Log.Info("closed a connection", "address", conn.RemoteAddr(), "herd", c.herd, "err", errors.Join(err, c.out.Flush()))
+	c.server.Log.Info("closed a connection", "address", c.socket.RemoteAddr(), "herd", c.herd, "err", errors.Join(err, c.out.Flush()))
 }
 
-// run recovers from a panic, as net/http does, so that one client's input cannot end the sessions of the others.
-func (c *session) run(ctx context.Context) (err error) {
+// recovering recovers from a panic, as net/http does, so that one client's input cannot end the sessions of the others.
+func (c *session) recovering(ctx context.Context, phase func(context.Context) error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			c.server.Log.Error("a session has panicked", "err", v, "stack", string(debug.Stack()))
 			err = failure(codeInternal, "see the endpoint's log", "internal error")
 		}
 	}()
-	if err := c.start(ctx); err != nil {
-		return err
-	}
-	return c.serve(metadata.AppendToOutgoingContext(ctx, "authorization", c.authorization))
+	return phase(ctx)
+}
+
+func (c *session) withPassword(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, "authorization", c.authorization)
 }
 
 // use starts to use a connection. It drops any input that has been read ahead, which must not pass for encrypted input.
 func (c *session) use(conn net.Conn) {
 	const bufferSize = 32 << 10
 	c.conn = conn
-	c.in = pgproto3.NewBackend(conn, nil)
+	c.in = newInput(conn)
 	c.out = bufio.NewWriterSize(timedWriter{conn, c.server.QueryTimeout}, bufferSize)
 }
 
@@ -100,6 +125,7 @@ func (c *session) start(ctx context.Context) error {
 	if err := c.server.admit(c); err != nil {
 		return err
 	}
+	c.share = &share{server: c.server, herd: c.herd, idle: map[*query]func(){}}
 	c.send(&pgproto3.AuthenticationOk{})
 	if err := c.applyStartupSettings(startup.Parameters); err != nil {
 		return err
@@ -110,7 +136,7 @@ func (c *session) start(ctx context.Context) error {
 
 func (c *session) negotiate() (*pgproto3.StartupMessage, error) {
 	for {
-		message, err := c.in.ReceiveStartupMessage()
+		message, err := c.in.receiveStartup()
 		if err != nil {
 			return nil, err
 		}
@@ -162,8 +188,7 @@ func (c *session) authenticate(ctx context.Context) error {
 	if err := errors.Join(c.in.SetAuthType(pgproto3.AuthTypeCleartextPassword), c.out.Flush()); err != nil {
 		return err
 	}
-	c.in.SetMaxBodyLen(maxPasswordSize)
-	message, err := c.in.Receive()
+	message, err := c.in.receive(maxPasswordSize)
 	if err != nil {
 		return err
 	}
@@ -173,9 +198,7 @@ func (c *session) authenticate(ctx context.Context) error {
 		return failure(codeInvalidPassword, hint, "password authentication failed")
 	}
 	c.authorization = "Bearer " + m.Password
-	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(ctx, "authorization", c.authorization), startupTimeout)
-	defer cancel()
-	switch _, err = c.server.api.Resolve(ctx, &v1.ResolveQueryRequest{RequestId: apiclient.NewRequestID(), Herd: c.herd}); {
+	switch err = c.checkAccess(c.withPassword(ctx)); {
 	case errors.Is(err, errs.Unauthenticated):
 		return failure(codeInvalidPassword, hint, "password authentication failed: %v", err)
 	case errors.Is(err, errs.NotFound):

@@ -51,11 +51,14 @@ func (q *query) resolve(text *syntax.QueryText) (err error) {
 			resolution.Tables = append(resolution.Tables, &v1.TableReference{Candidates: names})
 		}
 	}
-	q.resolved, err = c.server.api.Resolve(q.ctx, resolution)
+	if q.resolved, err = c.server.api.Resolve(q.ctx, resolution); err != nil {
+		return err
+	}
+	c.accessVersions.Store(q, q.resolved.GetAccessVersion())
 	for _, t := range q.resolved.GetTables() {
 		request.Tables = append(request.Tables, workerTable(t))
 	}
-	return err
+	return nil
 }
 
 // grant puts the files that a query needs in its directory, unless the query must run on the cluster.

@@ -7,6 +7,7 @@ package queries
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -20,8 +21,8 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// Service defines QueryService.
-func Service() service.Definition {
+// Service defines QueryService. erasures returns a number that changes when a herd begins or finishes an erasure.
+func Service(erasures func(r barn.Reader, herd string) uint64) service.Definition {
 	rule := func(minRole service.Role) service.Rule {
 		return service.Rule{Allow: service.AtLeast(minRole), Herd: service.InRequest}
 	}
@@ -34,7 +35,9 @@ func Service() service.Definition {
 			v1.QueryService_Read_FullMethodName:     {Allow: service.AtLeast(service.Viewer), Herd: service.InHandler},
 			v1.QueryService_Log_FullMethodName:      rule(service.Admin),
 		},
-		New:         func(h *service.Host, _ *runs.Manager) any { return &server{h: h, copies: blobs.NewMaskedCopies()} },
+		New: func(h *service.Host, _ *runs.Manager) any {
+			return &server{h: h, copies: blobs.NewMaskedCopies(), erasures: erasures}
+		},
 		Commands:    register,
 		HerdDeleted: deleteLog,
 	}
@@ -42,8 +45,9 @@ func Service() service.Definition {
 
 type server struct {
 	v1.UnimplementedQueryServiceServer
-	h      *service.Host
-	copies blobs.MaskedCopies
+	h        *service.Host
+	copies   blobs.MaskedCopies
+	erasures func(r barn.Reader, herd string) uint64
 }
 
 // view returns the current state, in which the herd exists.
@@ -95,11 +99,14 @@ func (s *server) Resolve(ctx context.Context, req *v1.ResolveQueryRequest) (*v1.
 	if err != nil {
 		return nil, err
 	}
+	out := &v1.ResolveQueryResponse{
+		AccessVersion: fmt.Sprintf("%d/%t", s.erasures(v, req.GetHerd()), service.CallerOf(ctx).CanReadPersonalData(req.GetHerd())),
+	}
 	found, err := findTables(v, req)
 	if err != nil || len(found) == 0 {
-		return &v1.ResolveQueryResponse{}, err
+		return out, err
 	}
-	out := &v1.ResolveQueryResponse{MayRun: s.h.Policy.Permits(v1.RunService_Submit_FullMethodName, service.CallerOf(ctx), req.GetHerd()) == nil}
+	out.MayRun = s.h.Policy.Permits(v1.RunService_Submit_FullMethodName, service.CallerOf(ctx), req.GetHerd()) == nil
 	r := record{Herd: req.GetHerd(), Statement: req.GetStatement()}
 	for i := range found {
 		t, err := resolve(v, service.CallerOf(ctx), &found[i])

@@ -45,13 +45,13 @@ func TestCancellationAndTimeouts(t *testing.T) {
 	}()
 	s.awaitRunning(1)
 	query(t, second, "SET statement_timeout = 300")
-	expectCode(t, second, "SELECT 1", "57014") // It has waited for the first query.
+	expectMessage(t, second, "SELECT 1", "statement timeout, while it waited for one of the 1 places for running queries (SQLSTATE 57014)")
 	check(t, first.CancelRequest(t.Context()))
 	<-done
 	expectCode(t, second, endlessQuery, "57014")
 	expectRows(t, first, "SELECT 1", "1")
 
-	// A small cursor frees its place at once, and a large one when its client is gone.
+	// A small cursor ends at once, and a large one when its client is gone.
 	expectRows(t, first, "BEGIN; DECLARE small CURSOR FOR SELECT 7; SELECT 8; FETCH small", "7")
 	expectRows(t, first, "DECLARE large CURSOR FOR SELECT * FROM generate_series(1, 1000000000000); FETCH 2 large", "1;2")
 	check(t, first.Conn().Close())

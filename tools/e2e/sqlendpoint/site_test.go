@@ -179,3 +179,10 @@ func expectCode(t *testing.T, conn *pgconn.PgConn, text, want string) {
 		t.Errorf("%s = %.100q, %v; want SQLSTATE %s", text, rows, err, want)
 	}
 }
+
+func expectMessage(t *testing.T, conn *pgconn.PgConn, text, want string) {
+	t.Helper()
+	if rows, err := tryQuery(t.Context(), conn, text); !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("%.100s = %.100q, %v; want an error with %q", text, rows, err, want)
+	}
+}

@@ -31,8 +31,9 @@ type Request struct {
 	// OnlyDescribe ends the query after its columns. The tables then need no files.
 	OnlyDescribe bool
 	// Dir is a private directory, with a FilesDir for each table.
-	Dir    string
-	Memory int64 // in bytes
+	Dir string
+	// Memory and Disk are limits in bytes. Disk limits the temporary files.
+	Memory, Disk int64
 }
 
 // FilesDir returns the directory for the Parquet files of a table. Their names must be in the order of their rows.

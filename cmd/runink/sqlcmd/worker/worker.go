@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/pipeline/format/arrow"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/local"
+	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/pipeline/sql"
 	"github.com/runink/runink/pipeline/sql/pgcatalog"
 )
@@ -184,7 +185,8 @@ func (q *query) run(ctx context.Context, p *plan.Plan, params, inputs map[string
 	program := stock.Program()
 	program.Formats = append([]*format.Def{&def}, program.Formats...)
 	_, err = local.Run(ctx, p, q.Dir, params, program, local.Options{
-		Log: slog.New(slog.DiscardHandler), Memory: q.Memory / 4, TempDir: q.Dir, Inputs: inputs, Stdout: q.out, DirectStdout: true,
+		Log: slog.New(slog.DiscardHandler), Memory: q.Memory / 4, TempDir: q.Dir, Inputs: inputs,
+		Scratch: &limitedSpace{Space: scratch.Dir(q.Dir), limit: q.Disk}, Stdout: q.out, DirectStdout: true,
 	})
 	return err
 }

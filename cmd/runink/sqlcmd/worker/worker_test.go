@@ -26,7 +26,7 @@ func answer(t *testing.T, text string, params ...string) string {
 	}
 	var out bytes.Buffer
 	session := pgcatalog.Session{Database: "dev", User: "o'neil", SearchPath: []string{"none", "public", "shop"}, Settings: map[string]string{"timezone": "UTC"}}
-	q := newQuery(&Request{Session: session, Text: text, Params: params, Dir: dir, Memory: 1 << 30}, json.NewDecoder(bytes.NewReader(listing)), &out)
+	q := newQuery(&Request{Session: session, Text: text, Params: params, Dir: dir, Memory: 1 << 30, Disk: 1 << 30}, json.NewDecoder(bytes.NewReader(listing)), &out)
 	if err := q.execute(t.Context()); err != nil {
 		e := RunError(err)
 		return fmt.Sprintf("%s at %d", e.Code, e.Position)
