@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +17,7 @@ func newSecretCmd() *cobra.Command {
 	return clientGroup(&cobra.Command{
 		Use: "secret", Short: "Manage a herd's secrets",
 		Example: "  runink secret put --herd analytics warehouse/password < password.txt",
-	}, newSecretPutCmd(), newSecretListCmd(), newSecretDeleteCmd())
+	}, newSecretPutCmd(), newSecretListCmd(), newSecretLimitCmd(), newSecretDeleteCmd())
 }
 
 func newSecretPutCmd() *cobra.Command {
@@ -61,13 +62,50 @@ func newSecretListCmd() *cobra.Command {
 		Example: "  runink secret list --herd analytics",
 		RunE: replyPrinter(v1.NewSecretServiceClient, v1.SecretServiceClient.List, req,
 			func(w io.Writer, resp *v1.ListSecretsResponse) {
-				row(w, "PATH", "VERSION", "UPDATED")
+				row(w, "PATH", "VERSION", "UPDATED", "FOR")
 				for _, s := range resp.GetSecrets() {
-					row(w, s.GetPath(), s.GetVersion(), formatTime(s.GetUpdated()))
+					row(w, s.GetPath(), s.GetVersion(), formatTime(s.GetUpdated()), usersOf(s))
 				}
 			}),
 	}
 	c.Flags().StringVar(&req.Herd, "herd", "", "herd whose secrets to list")
+	return withOutputFlag(c)
+}
+
+// usersOf describes the runs that may use a secret.
+func usersOf(s *v1.Secret) string {
+	users := "any pipeline"
+	if len(s.GetPipelines()) > 0 {
+		users = "pipeline " + strings.Join(s.GetPipelines(), " or ")
+	}
+	if len(s.GetAccounts()) > 0 {
+		users += " of account " + strings.Join(s.GetAccounts(), " or ")
+	}
+	return users
+}
+
+func newSecretLimitCmd() *cobra.Command {
+	req := &v1.LimitSecretRequest{}
+	var none bool
+	c := &cobra.Command{
+		Use: "limit --herd HERD PATH", Short: "Limit a secret to some service accounts or pipelines", Args: exactArgs(1, "PATH"),
+		Long: `Set which runs may use a secret, in place of any earlier limit. With both --account and --pipeline, a run must
+match both. A runner can give a pipeline any name, so only --account keeps a secret from the herd's other runners.`,
+		Example: "  runink secret limit --herd analytics warehouse/password --account ci --pipeline orders",
+		RunE: withAPI(func(c *clusterCmd) error {
+			if none == (len(req.Accounts)+len(req.Pipelines) > 0) {
+				return errs.E(errs.Invalid, "secret limit", "specify --account or --pipeline, or else only --none")
+			}
+			req.Path = c.args[0]
+			return emitReply(c, v1.NewSecretServiceClient(c).Limit, req, func(w io.Writer, s *v1.Secret) {
+				fmt.Fprintf(w, "%s/%s is for %s\n", s.GetHerd(), s.GetPath(), usersOf(s))
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Herd, "herd", "", "herd that the secret belongs to")
+	c.Flags().StringSliceVar(&req.Accounts, "account", nil, "`NAMES` of the service accounts whose runs may use the secret")
+	c.Flags().StringSliceVar(&req.Pipelines, "pipeline", nil, "`NAMES` of the pipelines that may use the secret")
+	c.Flags().BoolVar(&none, "none", false, "remove the limit")
 	return withOutputFlag(c)
 }
 

@@ -113,7 +113,9 @@ func directory() model.Directory {
 		},
 		Masks:  func(r barn.Reader, herd string) bool { return identity.RequiresMasking(r, herd) },
 		Egress: func(r barn.Reader, herd string) (egress.Rules, error) { return identity.Egress(r, herd) },
-		Secret: func(r barn.Reader, herd, path string) (int, bool, error) { return secrets.Size(r, herd, path) },
+		Secret: func(r barn.Reader, s *model.Spec, path string) (int, bool, error) {
+			return secrets.Size(r, s.Herd, path, secrets.Use{Pipeline: s.Name, Owner: s.Owner})
+		},
 
 		Providers: llm.Admit, System: site.SystemForPipelines,
 

@@ -98,6 +98,7 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	if err != nil {
 		return nil, err
 	}
+	spec.Owner = principal
 	spec.TableReads = slices.DeleteFunc(spec.TableReads, func(read model.TableRead) bool {
 		_, isRewritten := slices.BinarySearch(opts.rewritten, read.Table)
 		return isRewritten

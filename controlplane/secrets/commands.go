@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/trust/seal"
 )
 
@@ -26,6 +27,7 @@ func Register(reg *barn.Registry, o Options) {
 	registerSealed(reg, 1, o.HerdExists, func(*barn.Tx, seal.Box) error { return nil })
 	registerSealed(reg, keyCheckVersion, o.HerdExists, o.MaySeal)
 	reg.Handle(CmdDelete, 1, remove)
+	reg.Handle(CmdLimit, 1, barn.JSONHandler(setLimit), barn.Since(feature.SecretLimits.Version()))
 	reg.Handle(CmdRead, 1, recordRead)
 	reg.Handle(CmdOpenRejected, 1, recordOpen)
 	reg.Handle(CmdReseal, 1, reseal)
@@ -136,6 +138,10 @@ func recordRead(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 		if !ok {
 			tx.Audit(map[string]string{"herd": r.Herd, "run": r.Run, "slice": r.Slice, "missing": path})
 			return nil, secretNotFound(op, r.Herd, path)
+		}
+		if err := checkUse(tx, r.Herd, path, r.Use); err != nil { // The limit is newer than the run. See Open for the kind.
+			tx.Audit(map[string]string{"herd": r.Herd, "run": r.Run, "slice": r.Slice, "refused": path})
+			return nil, errs.E(errs.NotFound, op, "%v", err).WithField(path).WithHint("%s", errs.HintOf(err))
 		}
 		found[path] = rec
 		versions = append(versions, fmt.Sprintf("%s@%d", path, rec.Version))

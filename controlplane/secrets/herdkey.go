@@ -132,6 +132,7 @@ func putHerdKey(tx *barn.Tx, payload []byte, herdExists func(*barn.Tx, string) b
 func HerdDeleted(tx *barn.Tx, _ barn.Meta, herd string) error {
 	if tx.Has(feature.HerdPurge) {
 		tx.Delete(herdKeyPrefix + herd)
+		limits.DeleteAll(tx, herd+"/")
 	}
 	return nil
 }

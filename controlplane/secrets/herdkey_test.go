@@ -110,10 +110,10 @@ func TestSize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n, ok, err := Size(v, "analytics", "a"); n != 123 || !ok || err != nil {
+	if n, ok, err := Size(v, "analytics", "a", Use{}); n != 123 || !ok || err != nil {
 		t.Errorf("Size = %d, %t, %v; want 123, true, nil", n, ok, err)
 	}
-	if _, ok, err := Size(v, "analytics", "b"); ok || err != nil {
+	if _, ok, err := Size(v, "analytics", "b", Use{}); ok || err != nil {
 		t.Errorf("Size of a missing secret = %t, %v; want false, nil", ok, err)
 	}
 }

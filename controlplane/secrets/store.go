@@ -42,6 +42,7 @@ type Secret struct {
 	Path    string
 	Version uint64 // starts at 1 and increases by one with each write
 	Updated time.Time
+	Limit   Limit
 }
 
 // Keys provides this replica's copies of the cluster's key-encryption keys.
@@ -101,7 +102,8 @@ func (s *Store) Put(ctx context.Context, principal, requestID, herd, path string
 	if err := s.propose(ctx, principal, requestID, CmdPut, keyCheckVersion, p, &out); err != nil {
 		return Secret{}, err
 	}
-	return Secret{Herd: herd, Path: path, Version: out.Version, Updated: out.Updated}, nil
+	limit, err := limitOf(v, herd, path)
+	return Secret{Herd: herd, Path: path, Version: out.Version, Updated: out.Updated, Limit: limit}, err
 }
 
 // Delete removes a secret. It returns NotFound if the secret does not exist.
@@ -117,12 +119,14 @@ type Read struct {
 	Epoch uint64
 	Herd  string
 	Paths []string
+	Use
 }
 
 // Open returns the values of the secrets listed in r. Before it returns, it commits a single audit record with the
 // node, run, slice, epoch and the versions that were read.
 //
-// Errors: NotFound, with the path as its field, if a secret does not exist (this is audited too); Corrupt if a
+// Errors: NotFound, with the path as its field, if a secret does not exist or its limit excludes the use
+// (this is audited too); Corrupt if a
 // secret cannot be opened with this control node's keys. Open never returns Denied, because a node interprets Denied
 // as an order to stop running the slice.
 func (s *Store) Open(ctx context.Context, r Read) (map[string][]byte, error) {
@@ -155,16 +159,26 @@ func List(r barn.Reader, herd string) (out []Secret, _ error) {
 		if err != nil {
 			return out, err
 		}
-		if !rec.Deleted {
-			out = append(out, Secret{Herd: herd, Path: strings.TrimPrefix(key, prefix+herd+"/"), Version: rec.Version, Updated: rec.Updated})
+		if rec.Deleted {
+			continue
 		}
+		s := Secret{Herd: herd, Path: strings.TrimPrefix(key, prefix+herd+"/"), Version: rec.Version, Updated: rec.Updated}
+		if s.Limit, err = limitOf(r, herd, s.Path); err != nil {
+			return out, err
+		}
+		out = append(out, s)
 	}
 	return out, nil
 }
 
 // Size returns the size in bytes of a secret's current value, or false if the secret does not exist.
-func Size(r barn.Reader, herd, path string) (n int, ok bool, err error) {
+//
+// Errors: Denied if the secret's limit excludes the use.
+func Size(r barn.Reader, herd, path string, use Use) (n int, ok bool, err error) {
 	rec, ok, err := read(r, herd, path)
+	if ok {
+		err = checkUse(r, herd, path, use)
+	}
 	return rec.Box.Size(), ok, err
 }
 

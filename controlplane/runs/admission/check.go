@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"time"
 
 	"google.golang.org/grpc/metadata"
@@ -99,14 +100,17 @@ func checkEgress(d model.Directory, r barn.Reader, s *model.Spec) error {
 // a single packet.
 const maxSliceSecrets = 64 << 10
 
-// checkSecrets rejects a run if one of its secrets is missing from its herd, or if a slice's secrets are too large.
+// checkSecrets rejects a run if one of its secrets is missing from its herd or limited to other runs, or if
+// a slice's secrets are too large.
 func checkSecrets(d model.Directory, r barn.Reader, s *model.Spec) error {
 	const op = "submit run"
 	for _, sl := range largestProcesses(s) {
 		total, counted := 0, map[string]bool{}
 		for _, x := range sl.Secrets {
-			size, ok, err := d.Secret(r, s.Herd, x.Path)
-			if err != nil {
+			size, ok, err := d.Secret(r, s, x.Path)
+			if errors.Is(err, errs.Denied) {
+				return errs.E(errs.Denied, op, "%v", err).At(x.Place).WithField("secrets."+x.Path).WithHint("%s", errs.HintOf(err))
+			} else if err != nil {
 				return err
 			}
 			if !ok {

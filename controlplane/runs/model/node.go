@@ -44,8 +44,9 @@ type Directory struct {
 	// System returns the current version of a system, and the labels of the nodes on which a herd may use it. It is
 	// optional.
 	System func(r barn.Reader, herd, name string) (*apiv1.SystemVersion, []string, error)
-	// Secret returns the size of a secret's value in bytes. ok is false if the secret does not exist.
-	Secret func(r barn.Reader, herd, path string) (size int, ok bool, err error)
+	// Secret returns the size of a secret's value in bytes. ok is false if the secret does not exist. It fails if the
+	// run may not use the secret.
+	Secret func(r barn.Reader, s *Spec, path string) (size int, ok bool, err error)
 
 	// The remaining fields provide the scheduling policy and are optional.
 

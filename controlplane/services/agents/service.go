@@ -118,6 +118,7 @@ func (s *server) SliceGrant(ctx context.Context, req *v1.SliceGrantRequest) (*v1
 	out := &v1.SliceGrantResponse{}
 	values, err := s.h.Secrets.Open(ctx, secrets.Read{
 		Node: node, Run: req.Key.Run, Slice: req.Key.Slice, Epoch: req.Key.Epoch, Herd: spec.Herd, Paths: paths,
+		Use: secrets.Use{Pipeline: spec.Name, Owner: spec.Owner},
 	})
 	if err != nil {
 		return nil, err

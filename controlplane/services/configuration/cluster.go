@@ -23,7 +23,7 @@ import (
 // clusterSettings returns the settings of the sections outside the site, by name.
 func clusterSettings() map[string]setting {
 	return map[string]setting{
-		"herds": herdSetting(), "secrets": herdSecretSetting(), "service_accounts": accountSetting(),
+		"herds": herdSetting(), "secrets": herdSecretSetting(), "service_accounts": accountSetting(), "secret_limits": secretLimitSetting(),
 		"login": loginSetting(), "role_bindings": bindingSetting(), "node_labels": labelSetting(),
 		"mail": mailSetting(), "notifications": notificationSetting(), "llm_providers": llmSetting(), "lineage_endpoints": lineageSetting(),
 		"retention": retentionSetting(), "quorum": quorumSetting(), "backups": backupSetting(), "logs": logSetting(), "traces": traceSetting(),

@@ -15,6 +15,7 @@ import (
 var coveredBy = map[string]string{
 	"herds":             "HerdService/Put HerdService/Delete HerdService/Egress HerdService/Mask",
 	"secrets":           "SecretService/Put",
+	"secret_limits":     "SecretService/Limit",
 	"service_accounts":  "AccountService/Put AccountService/Delete",
 	"login":             "LoginService/SetProvider",
 	"role_bindings":     "LoginService/Bind",

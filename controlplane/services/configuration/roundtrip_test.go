@@ -27,7 +27,7 @@ var (
 // generatedSections omits the sections whose puts need a particular server. TestSecrets covers those.
 func generatedSections() []configuration.Section {
 	all := slices.DeleteFunc(configuration.Sections(), func(s configuration.Section) bool {
-		return slices.Contains([]string{"secrets", "login", "backups", "traces", "bmcs"}, s.Name)
+		return slices.Contains([]string{"secrets", "secret_limits", "login", "backups", "traces", "bmcs"}, s.Name)
 	})
 	// The single requests must come in an order that respects references.
 	rank := map[string]int{"herds": -4, "site.qos": -3, "site.partitions": -2, "site.users": -1}

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // secretField is a string field, or a map of strings, whose values are secret. In a configuration, each value is
@@ -143,20 +144,44 @@ func herdSecretSetting() setting {
 	}
 }
 
-func readHerdSecrets(_ context.Context, w *workspace) (records []proto.Message, err error) {
+func readHerdSecrets(_ context.Context, w *workspace) ([]proto.Message, error) {
+	all, err := herdSecrets(w)
+	return slicesx.Map(all, func(s secrets.Secret) proto.Message { return &v1.PutSecretRequest{Herd: s.Herd, Path: s.Path} }), err
+}
+
+func secretLimitSetting() setting {
+	return setting{
+		key: []protoreflect.Name{"herd", "path"},
+		read: func(_ context.Context, w *workspace) (records []proto.Message, _ error) {
+			all, err := herdSecrets(w)
+			for _, s := range all {
+				if !s.Limit.IsEmpty() {
+					records = append(records, &v1.LimitSecretRequest{Herd: s.Herd, Path: s.Path, Pipelines: s.Limit.Pipelines, Accounts: s.Limit.Accounts})
+				}
+			}
+			return records, err
+		},
+		put: putWith(v1.SecretServiceServer.Limit),
+		remove: func(ctx context.Context, w *workspace, old proto.Message) error {
+			limit := old.(*v1.LimitSecretRequest)
+			return call(ctx, w, v1.SecretServiceServer.Limit, &v1.LimitSecretRequest{Herd: limit.Herd, Path: limit.Path})
+		},
+		standalone: true,
+	}
+}
+
+func herdSecrets(w *workspace) (all []secrets.Secret, _ error) {
 	v := w.draft.View()
 	herds, err := identity.Herds(v)
 	if err != nil {
 		return nil, err
 	}
 	for _, herd := range herds {
-		all, err := secrets.List(v, herd.Name)
+		ofHerd, err := secrets.List(v, herd.Name)
 		if err != nil {
 			return nil, err
 		}
-		for _, s := range all {
-			records = append(records, &v1.PutSecretRequest{Herd: s.Herd, Path: s.Path})
-		}
+		all = append(all, ofHerd...)
 	}
-	return records, nil
+	return all, nil
 }

@@ -362,3 +362,21 @@ func TestEndpointsOfOneApplyHaveTheirOwnSenders(t *testing.T) {
 	c.mustApply("lineage_endpoints: []", prune)
 	awaitSenders(0)
 }
+
+func TestSecretLimits(t *testing.T) {
+	c := start(t)
+	const secret = "secrets: [{herd: analytics, path: token}]\n"
+	expectAccounts := func(want string) {
+		t.Helper()
+		list, err := v1.NewSecretServiceClient(c.api).List(c.Context(), &v1.ListSecretsRequest{Herd: "analytics"})
+		if err != nil || strings.Join(list.Secrets[0].Accounts, " ") != want {
+			t.Errorf("the secrets are %v, %v; want the accounts %q", list, err, want)
+		}
+	}
+	c.mustApply(secret+"secret_limits: [{herd: analytics, path: token, accounts: [ci, bi]}]", withSecrets("secrets/analytics/token", "x"))
+	expectAccounts("bi ci")
+	c.mustApply(secret, overwrite, prune)
+	expectAccounts("bi ci")
+	c.mustApply("secret_limits: []", overwrite, prune)
+	expectAccounts("")
+}

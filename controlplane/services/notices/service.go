@@ -108,7 +108,7 @@ func hooks() Hooks {
 		HerdExists: identity.HerdExists,
 		Egress:     func(tx *barn.Tx, herd string) (egress.Rules, error) { return identity.Egress(tx, herd) },
 		HasSecret: func(tx *barn.Tx, herd, path string) (bool, error) {
-			_, ok, err := secrets.Size(tx, herd, path)
+			_, ok, err := secrets.Size(tx, herd, path, secrets.Use{})
 			return ok, err
 		},
 	}

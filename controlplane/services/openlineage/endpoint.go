@@ -104,7 +104,7 @@ func (e *endpoint) checkAllowed(tx *barn.Tx) error {
 	if e.Secret == "" {
 		return nil
 	}
-	_, ok, err := secrets.Size(tx, e.Herd, e.Secret)
+	_, ok, err := secrets.Size(tx, e.Herd, e.Secret, secrets.Use{})
 	if err == nil && !ok {
 		return errs.E(errs.NotFound, opSet, "herd %s has no secret %q", e.Herd, e.Secret).WithField("secret").WithHint("store the token with `runink secret put`")
 	}

@@ -1,4 +1,4 @@
-// Package secrets implements SecretService, which lets a herd's admins store and delete the herd's secrets.
+// Package secrets implements SecretService, which lets a herd's admins store, limit and delete the herd's secrets.
 package secrets
 
 import (
@@ -26,10 +26,12 @@ func Service() service.Definition {
 			v1.SecretService_Put_FullMethodName:    {Allow: admins, Herd: service.InRequest},
 			v1.SecretService_List_FullMethodName:   {Allow: admins, Herd: service.InRequest},
 			v1.SecretService_Delete_FullMethodName: {Allow: admins, Herd: service.InRequest},
+			v1.SecretService_Limit_FullMethodName:  {Allow: admins, Herd: service.InRequest},
 		},
 		New:         func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
 		HerdInUse:   secrets.HerdInUse,
 		HerdDeleted: secrets.HerdDeleted,
+		Restoring:   secrets.KeepLimits,
 	}
 }
 
@@ -49,7 +51,19 @@ func (s *server) Put(ctx context.Context, req *v1.PutSecretRequest) (*v1.Secret,
 }
 
 func secretMessage(s secrets.Secret) *v1.Secret {
-	return &v1.Secret{Herd: s.Herd, Path: s.Path, Version: s.Version, Updated: timestamppb.New(s.Updated)}
+	return &v1.Secret{
+		Herd: s.Herd, Path: s.Path, Version: s.Version, Updated: timestamppb.New(s.Updated), Pipelines: s.Limit.Pipelines, Accounts: s.Limit.Accounts,
+	}
+}
+
+// Limit implements SecretService.
+func (s *server) Limit(ctx context.Context, req *v1.LimitSecretRequest) (*v1.Secret, error) {
+	limit := secrets.Limit{Herd: req.GetHerd(), Path: req.GetPath(), Pipelines: req.GetPipelines(), Accounts: req.GetAccounts()}
+	var out secrets.Secret
+	if err := s.h.Propose(ctx, secrets.CmdLimit, limit, req.GetRequestId(), &out); err != nil {
+		return nil, err
+	}
+	return secretMessage(out), nil
 }
 
 // List implements SecretService.
