@@ -41,7 +41,10 @@ func newAPIKeyCreateCmd() *cobra.Command {
 					herdSuffix = ""
 				}
 				fmt.Fprintf(w, "API key %s, %s%s, valid until %s:\n\n  %s\n\nThe key is shown only once. Set RUNINK_API_KEY to use it.\n",
-					k.GetId(), k.GetRole(), herdSuffix, keyExpiry(k, "it is revoked"), resp.GetSecret())
+					k.GetId(), k.GetRole(), herdSuffix, keyExpiry(k, "it is revoked or no longer used"), resp.GetSecret())
+				if k.GetParent() != "" {
+					fmt.Fprintf(w, "It ends when API key %s, which has created it, expires or is revoked.\n", k.GetParent())
+				}
 			})
 		}),
 	}
@@ -49,7 +52,7 @@ func newAPIKeyCreateCmd() *cobra.Command {
 	c.Flags().StringVar(&req.Role, "role", "viewer", "role: viewer, runner or admin, or netboot (without --herd) for a netboot service")
 	c.Flags().StringVar(&req.Account, "account", "", "service account that owns the key and determines its role")
 	c.Flags().StringVar(&req.Name, "name", "", "descriptive name for the key")
-	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime from now, up to 366 days (default: 30 days; a netboot key does not expire)")
+	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime from now, up to 366 days (default: 30 days; a netboot key lasts while it is used)")
 	return withOutputFlag(c)
 }
 
@@ -78,11 +81,11 @@ func newAPIKeyRenewCmd() *cobra.Command {
 				return err
 			}
 			return emitReply(c, v1.NewIdentityServiceClient(c).RenewKey, &v1.RenewKeyRequest{Id: c.args[0], TtlSeconds: int64(ttl / time.Second)}, func(w io.Writer, k *v1.Key) {
-				fmt.Fprintf(w, "API key %s is valid until %s\n", k.GetId(), keyExpiry(k, "it is revoked"))
+				fmt.Fprintf(w, "API key %s is valid until %s\n", k.GetId(), keyExpiry(k, "it is revoked or no longer used"))
 			})
 		}),
 	}
-	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime from now, up to 366 days (default: as before; a netboot key does not expire)")
+	c.Flags().DurationVar(&ttl, "ttl", 0, "lifetime from now, up to 366 days (default: as before; a netboot key lasts while it is used)")
 	return withOutputFlag(c)
 }
 
@@ -92,7 +95,7 @@ func newAPIKeyListCmd() *cobra.Command {
 		Use: "list", Short: "List API keys without their secret values", Args: cobra.NoArgs, Example: "  runink apikey list --herd analytics",
 		RunE: replyPrinter(v1.NewIdentityServiceClient, v1.IdentityServiceClient.ListKeys, req,
 			func(w io.Writer, resp *v1.ListKeysResponse) {
-				row(w, "ID", "HERD", "ROLE", "NAME", "EXPIRES", "STATE", "ACCOUNT")
+				row(w, "ID", "HERD", "ROLE", "NAME", "EXPIRES", "STATE", "ACCOUNT", "CREATOR", "ENDS WITH")
 				for _, k := range resp.GetKeys() {
 					state := "valid"
 					switch {
@@ -101,7 +104,7 @@ func newAPIKeyListCmd() *cobra.Command {
 					case time.Now().After(k.GetExpires().AsTime()):
 						state = "expired"
 					}
-					row(w, k.GetId(), k.GetHerd(), k.GetRole(), k.GetName(), keyExpiry(k, "never"), state, k.GetAccount())
+					row(w, k.GetId(), k.GetHerd(), k.GetRole(), k.GetName(), keyExpiry(k, "when unused"), state, k.GetAccount(), k.GetCreator(), k.GetParent())
 				}
 			}),
 	}
@@ -111,7 +114,7 @@ func newAPIKeyListCmd() *cobra.Command {
 
 func newAPIKeyRevokeCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke ID", Short: "Revoke an API key", Args: exactArgs(1, "ID"), Example: "  runink apikey revoke k3vq7a2m",
+		Use: "revoke ID", Short: "Revoke an API key, and the keys that it has created", Args: exactArgs(1, "ID"), Example: "  runink apikey revoke k3vq7a2m",
 		RunE: withAPI(func(c *clusterCmd) error {
 			return invoke(c, v1.NewIdentityServiceClient(c).RevokeKey, &v1.RevokeKeyRequest{Id: c.args[0]})
 		}),

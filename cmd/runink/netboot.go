@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +21,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/node/netboot"
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/trust/uki"
 )
 
@@ -104,7 +107,17 @@ func serveForCluster(c *cobra.Command, cfg netboot.Config) error {
 	trust.Update(ctx, api)
 	learners.Go(func() { trust.Run(ctx, api) })
 	learners.Go(func() { api.KeepLearning(ctx) })
+	learners.Go(func() { keepKeyInUse(ctx, api, trust.Log) })
 	return serveNetboot(c, cfg)
+}
+
+// keepKeyInUse calls the leader, which lets an unused key expire. The server's other regular calls may reach only a follower.
+func keepKeyInUse(ctx context.Context, api *apiclient.Client, log *slog.Logger) {
+	for retry.Sleep(ctx, time.Hour) == nil {
+		if _, err := v1.NewIdentityServiceClient(api).WhoAmI(ctx, &v1.WhoAmIRequest{}); err != nil && ctx.Err() == nil {
+			log.Warn("cannot renew the API key", "err", err)
+		}
+	}
 }
 
 func dialAsBootServer(c *cobra.Command) (*apiclient.Client, *rotate.Follower, error) {

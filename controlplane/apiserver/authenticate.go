@@ -204,9 +204,15 @@ func (a *authenticator) checkRecord(r barn.Reader, p service.Caller) (service.Ca
 }
 
 // revalidate returns an error if this replica's state shows that a previously authenticated caller has lost its
-// access. A follower may not have received the caller's record yet. In that case revalidate accepts the caller, who
-// was already authenticated when the call began.
-func (a *authenticator) revalidate(p service.Caller) error {
+// access. hadRecord is false if the leader has authenticated the caller for a follower, which may still lack the record.
+// Otherwise, a key or a session without a record has been deleted.
+func (a *authenticator) revalidate(p service.Caller, hadRecord bool) error {
+	missing := func(err error) error {
+		if err != nil || !hadRecord {
+			return err
+		}
+		return errs.E(errs.Unauthenticated, "authenticate", "the credential of %s has been deleted", p)
+	}
 	r, err := a.view()
 	if err != nil {
 		return err
@@ -217,19 +223,19 @@ func (a *authenticator) revalidate(p service.Caller) error {
 	if p.User != nil {
 		s, ok, err := identity.ReadSession(r, p.User.Session)
 		if err != nil || !ok {
-			return err
+			return missing(err)
 		}
 		if err := s.Revalidate(r, time.Now()); err != nil {
 			return err
 		}
 		return p.CheckRolesRetained(r, s)
 	}
-	if p.Role != service.Viewer && p.Role != service.Runner && p.Role != service.Admin && p.Role != service.Netboot {
+	if p.KeyID() == "" {
 		return nil
 	}
 	k, ok, err := identity.ReadKey(r, p.Name)
 	if err != nil || !ok {
-		return err
+		return missing(err)
 	}
 	if service.RoleNamed(k.Role) < p.Role {
 		return p.LostRoleError()

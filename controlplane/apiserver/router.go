@@ -1,12 +1,14 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +27,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/retry"
 )
 
 // router runs the checks that every RPC must pass before its handler is called. The package comment lists them in
@@ -42,6 +45,7 @@ type router struct {
 
 	checkMigrated  func(context.Context) error
 	submissions    *service.SubmissionLog
+	usedBootKeys   *sync.Map      // see service.Host
 	anonymousCalls *accept.Shares // counts unauthenticated calls
 	// calls and requests count calls per herd; see maxCallsPerHerd and maxRequestsPerHerd.
 	calls, requests *bounded.Slots
@@ -83,6 +87,9 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	}
 	if p, err = rule.Authorize(info.FullMethod, p); err != nil {
 		return nil, err
+	}
+	if p.Role == service.Netboot {
+		r.usedBootKeys.Store(p.KeyID(), true)
 	}
 	if p, err = checkHerd(rule, p, msg); err != nil {
 		return nil, err
@@ -186,7 +193,36 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	if err := ss.SendHeader(r.controlNodes(p)); err != nil {
 		return err
 	}
-	return handle(srv, &serverStream{ServerStream: r.registrar.Stream(ss, info), ctx: ctx, r: r, rule: rule, p: p, singleRequest: !info.IsClientStream})
+	stream := &serverStream{ServerStream: r.registrar.Stream(ss, info), ctx: ctx, r: r, rule: rule, p: p, hadRecord: known, singleRequest: !info.IsClientStream}
+	if p.IsNode() { // A node's streams carry heartbeats or data, so they are never idle for long.
+		return handle(srv, stream)
+	}
+	return stream.whileAuthorized(func() error { return handle(srv, stream) })
+}
+
+// idleCheckInterval is how long a stream without messages can outlast its caller's access.
+const idleCheckInterval = 2 * time.Second
+
+// whileAuthorized calls handle, and ends the stream's context if the caller loses its access meanwhile.
+func (s *serverStream) whileAuthorized(handle func() error) (err error) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	s.ctx = ctx
+	var lost error
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for retry.Sleep(ctx, idleCheckInterval) == nil {
+			if err := s.revalidate(); errs.IsAny(err, errs.Unauthenticated, errs.Denied) {
+				lost = err
+				cancel()
+			}
+		}
+	})
+	defer func() {
+		cancel()
+		watcher.Wait()
+		err = cmp.Or(lost, err)
+	}()
+	return handle()
 }
 
 // serverStream validates incoming messages and carries the caller in its context. It revalidates the caller on every
@@ -198,6 +234,7 @@ type serverStream struct {
 	rule service.Rule
 	p    service.Caller
 
+	hadRecord      bool          // see authenticator.revalidate
 	singleRequest  bool          // the client sends only one message
 	validatedIndex atomic.Uint64 // if the caller is a node: the Barn index at which its record was last checked
 }
@@ -231,10 +268,10 @@ func (s *serverStream) revalidate() error {
 	r, err := s.r.auth.view()
 	v, indexed := r.(barn.View)
 	if err != nil || !indexed || !s.p.IsNode() {
-		return s.r.auth.revalidate(s.p)
+		return s.r.auth.revalidate(s.p, s.hadRecord)
 	}
 	if s.validatedIndex.Load() != v.Index() {
-		if err = s.r.auth.revalidate(s.p); err == nil {
+		if err = s.r.auth.revalidate(s.p, s.hadRecord); err == nil {
 			s.validatedIndex.Store(v.Index())
 		}
 	}

@@ -371,7 +371,7 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 	r := &router{
 		auth: s.auth, policy: s.host.Policy, methods: apiMethods(), validate: validator,
 		isLeader: s.host.Barn.IsLeader, barn: s.host.Barn, peers: s.host.Peers, keys: s.host.Keys, log: s.log,
-		submissions: &s.host.Submissions, checkMigrated: s.checkMigrated,
+		submissions: &s.host.Submissions, usedBootKeys: &s.host.UsedBootKeys, checkMigrated: s.checkMigrated,
 		anonymousCalls: accept.NewShares(maxAnonymousCalls, maxAnonymousCallsPerAddress),
 		calls:          bounded.NewSlots(0, maxCallsPerHerd), requests: bounded.NewSlots(0, maxRequestsPerHerd),
 	}

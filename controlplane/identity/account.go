@@ -58,13 +58,13 @@ func (a Account) changeKeys(tx *barn.Tx, change func(*Key)) error {
 	if err != nil {
 		return err
 	}
-	for _, k := range keys {
-		change(&k)
-		if err := barn.Put(tx, keyPrefix+k.ID, k); err != nil {
+	for i := range keys {
+		change(&keys[i])
+		if err := barn.Put(tx, keyPrefix+keys[i].ID, keys[i]); err != nil {
 			return err
 		}
 	}
-	return nil
+	return limitDescendants(tx, keys...)
 }
 
 // AccountPut is the payload of CmdAccountPut. An empty role or description keeps the current value.

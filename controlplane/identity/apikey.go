@@ -50,8 +50,11 @@ func keyCreate(tx *barn.Tx, m barn.Meta, p Key) (Key, error) {
 	if tx.Has(feature.KeyRenewal) {
 		p.Renewed = m.Time
 	}
-	if err := p.checkLifetime(tx, op, m.Time); err != nil {
+	if err := cmp.Or(p.checkLifetime(tx, op, m.Time), p.limitToParent(tx, op, m.Time)); err != nil {
 		return p, err
+	}
+	if p.Parent != "" {
+		tx.Audit(map[string]string{"parent": p.Parent})
 	}
 	candidates, err := expiryCandidates[Key](tx, keyPrefix, p.ID, m.Time.Add(-expiredKeyRetention))
 	if err != nil {
@@ -67,8 +70,7 @@ func keyCreate(tx *barn.Tx, m barn.Meta, p Key) (Key, error) {
 	return p, barn.Put(tx, keyPrefix+p.ID, p)
 }
 
-// checkLifetime lets only a netboot key be valid until it is revoked. A boot server must work after any time without
-// power, and after the restore of any backup, which no renewal ahead of an expiry time could ensure.
+// checkLifetime lets only a netboot key have no expiry time; see MaxIdleDays.
 func (k Key) checkLifetime(tx *barn.Tx, op string, now time.Time) error {
 	if k.Role == KeyNetboot && k.Expires.Equal(pki.NoExpiry()) && tx.Has(feature.KeyRenewal) {
 		return nil
@@ -104,10 +106,11 @@ func keyRenew(tx *barn.Tx, m barn.Meta, p KeyRenew) (Key, error) {
 	}
 	k.Expires = p.Expires
 	k.Renewed = m.Time
-	if err := k.checkLifetime(tx, op, m.Time); err != nil {
+	k.IdleDays = 0
+	if err := cmp.Or(k.checkLifetime(tx, op, m.Time), k.limitToParent(tx, op, m.Time)); err != nil {
 		return k, err
 	}
-	return k, barn.Put(tx, keyPrefix+k.ID, k)
+	return k, updateKey(tx, k)
 }
 
 // KeyNotFound returns the error for an API key that does not exist, or that the caller may not see.
@@ -159,7 +162,7 @@ func keyRevoke(tx *barn.Tx, _ barn.Meta, p KeyRevoke) (Key, error) {
 		return k, KeyNotFound(op, p.ID)
 	}
 	k.Revoked = true
-	return k, barn.Put(tx, keyPrefix+k.ID, k)
+	return k, updateKey(tx, k)
 }
 
 // AuthenticateKey returns the record of the API key that a client presented. Errors are of kind Unauthenticated, and

@@ -5,6 +5,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 const (
@@ -35,6 +36,13 @@ func ReadProvider(r barn.Reader) (Provider, error) {
 
 func providerPut(tx *barn.Tx, _ barn.Meta, p Provider) (struct{}, error) {
 	tx.Audit(map[string]string{"issuer": p.Issuer, "client": p.ClientID})
+	old, err := ReadProvider(tx)
+	if err == nil && old.Issuer != p.Issuer && tx.Has(feature.OwnedNames) {
+		err = endProviderSessions(tx)
+	}
+	if err != nil {
+		return struct{}{}, err
+	}
 	if p.Issuer == "" {
 		tx.Delete(providerKey)
 		return struct{}{}, nil

@@ -3,6 +3,7 @@ package identity
 import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 )
 
 // Command kinds, as used in barn.Command.Kind. All of them have version 1.
@@ -27,6 +28,7 @@ const (
 	CmdKeyCreate        = "identity.key_create"
 	CmdKeyRenew         = "identity.key_renew"
 	CmdKeyRevoke        = "identity.key_revoke"
+	CmdKeyUse           = "identity.key_use"
 	CmdAccountPut       = "identity.account_put"
 	CmdAccountDelete    = "identity.account_delete"
 	CmdSessionPut       = "identity.session_put"
@@ -89,6 +91,7 @@ func Register(reg *barn.Registry, o Options) {
 	reg.Handle(CmdKeyCreate, 1, barn.JSONHandler(keyCreate))
 	reg.Handle(CmdKeyRenew, 1, barn.JSONHandler(keyRenew))
 	reg.Handle(CmdKeyRevoke, 1, barn.JSONHandler(keyRevoke))
+	reg.Handle(CmdKeyUse, 1, barn.JSONHandler(keyUse), barn.Since(feature.IdleBootKeys.Version()))
 	reg.Handle(CmdAccountPut, 1, barn.JSONHandler(accountPut))
 	reg.Handle(CmdAccountDelete, 1, barn.JSONHandler(accountDelete))
 	reg.Handle(CmdSessionPut, 1, barn.JSONHandler(sessionPut))

@@ -132,10 +132,18 @@ func BootstrapFrom(backup *barn.Tx, currentState barn.Reader, m barn.Meta, exclu
 		}
 	}
 	for _, id := range exclude.Keys {
-		if _, ok := backup.Get(keyPrefix + id); !ok {
+		k, ok, err := ReadKey(backup, id)
+		if err != nil {
+			return err
+		}
+		if !ok {
 			return errs.E(errs.NotFound, op, "the backup has no API key %q", id).WithField("without").WithHint("list the API keys with `runink cluster snapshot inspect FILE`")
 		}
 		backup.Delete(keyPrefix + id)
+		k.Revoked = true
+		if err := limitDescendants(backup, k); err != nil {
+			return err
+		}
 	}
 	for _, name := range exclude.Operators {
 		if _, err := operatorRevoke(backup, m, OperatorRevoke{Name: name, Caller: currentCluster.Operator}); err != nil {

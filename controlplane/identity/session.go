@@ -28,6 +28,7 @@ type Session struct {
 	ID      string `json:"id"`
 	Hash    []byte `json:"hash"` // SHA-256 of the secret
 	Subject string `json:"subject"`
+	Issuer  string `json:"issuer,omitempty"` // of an account at the provider, from state version 6 on
 	// Operator is the key fingerprint of the operator who opened the session. It is empty if the session belongs to
 	// an account at the provider.
 	Operator  string    `json:"operator,omitempty"`
@@ -130,6 +131,12 @@ func sessionPut(tx *barn.Tx, m barn.Meta, p Session) (Session, error) {
 		return p, errs.E(errs.Conflict, op, "session %s belongs to another user", p.ID)
 	default:
 		p.Created, p.Client = old.Created, old.Client
+	}
+	if p.Issuer != "" {
+		tx.Audit(map[string]string{"issuer": p.Issuer, "subject": p.Subject})
+		if err := p.claimName(tx); err != nil {
+			return p, err
+		}
 	}
 	p.Revoked = false
 	p.Expires = m.Time.Add(SessionLife)

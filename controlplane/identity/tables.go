@@ -146,10 +146,13 @@ type Key struct {
 	Account string    `json:"account,omitempty"` // the service account that owns it, if any
 	Name    string    `json:"name,omitempty"`
 	By      string    `json:"by"`
+	Parent  string    `json:"parent,omitempty"` // the ID of the key that created it, from state version 6 on; see keyparent.go
 	Created time.Time `json:"created"`
 	Renewed time.Time `json:"renewed,omitzero"` // when Expires was set; zero if that was before state version 5
 	Expires time.Time `json:"expires"`
 	Revoked bool      `json:"revoked,omitempty"`
+
+	IdleDays int `json:"idle_days,omitempty"` // from state version 6 on; see bootkey.go
 }
 
 // ReadCluster returns the cluster record, or false if the cluster has not been bootstrapped.

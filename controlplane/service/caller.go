@@ -55,6 +55,14 @@ func (p Caller) IsNode() bool { return p.Role == Node || p.Role == Control }
 // IsOperator reports whether the caller has the Operator role.
 func (p Caller) IsOperator() bool { return p.Role == Operator }
 
+// KeyID returns the ID of the API key that the caller has used, or "" if it has used none.
+func (p Caller) KeyID() string {
+	if p.User != nil || !slices.Contains([]Role{Viewer, Runner, Admin, Netboot}, p.Role) {
+		return ""
+	}
+	return p.Name
+}
+
 // InHerd reports whether the caller has access to a herd, regardless of the operation. An API key has access to its
 // own herd. A user has access to each herd in which one of the user's groups has a role. Every other caller has
 // access to all herds.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -50,6 +51,8 @@ type Host struct {
 
 	Health      *Monitor
 	Submissions SubmissionLog
+	// UsedBootKeys has the IDs of the netboot keys that have called this replica, until IdentityService removes them.
+	UsedBootKeys sync.Map
 
 	Services Set
 	Policy   Policy

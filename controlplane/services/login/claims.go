@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -125,7 +126,7 @@ func (s Settings) name(userClaims claims) string {
 	if s.NameClaim != "" {
 		return userClaims.text(s.NameClaim)
 	}
-	if email := userClaims.text("email"); email != "" && !userClaims.emailUnverified() {
+	if email := userClaims.text("email"); email != "" && !s.emailUnverified(userClaims) {
 		return email
 	}
 	return userClaims.text("preferred_username")
@@ -148,7 +149,7 @@ func (s Settings) userFromClaims(userClaims claims) (User, error) {
 	if !userClaims.has(claim) { // many providers omit the claim for a user without groups
 		return user, nil
 	}
-	if claim == "email" && userClaims.emailUnverified() {
+	if claim == "email" && s.emailUnverified(userClaims) {
 		return user, nil
 	}
 	var group string
@@ -164,11 +165,15 @@ func (s Settings) userFromClaims(userClaims claims) (User, error) {
 	return user, nil
 }
 
-// emailUnverified reports whether the provider marks the email address as unverified. Some providers send the flag
-// as a string.
-func (c claims) emailUnverified() bool {
-	verified := string(c["email_verified"])
-	return verified == "false" || verified == `"false"`
+// emailUnverified reports whether the provider does not vouch for the email address.
+func (s Settings) emailUnverified(c claims) bool {
+	if verified := string(c["email_verified"]); verified == "false" || verified == `"false"` { // Some providers send a string.
+		return true
+	}
+	// Google verifies other addresses only once, and a personal account keeps one after its mailbox is reassigned. Only accounts
+	// of an organisation have the claim hd.
+	_, domain, _ := strings.Cut(strings.ToLower(c.text("email")), "@")
+	return s.Issuer == googleIssuer && c.text("hd") == "" && domain != "gmail.com" && domain != "googlemail.com"
 }
 
 // has reports whether a claim is present. Some providers send null instead of omitting a claim.

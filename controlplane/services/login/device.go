@@ -14,7 +14,7 @@ import (
 
 // Device is a pending device-code login (RFC 8628), which the user completes in a browser on another machine.
 type Device struct {
-	Code        string // secret; pass it to Poll
+	Code        string // the PKCE verifier and the device code, which are secret; pass it to Poll
 	UserCode    string // the code that the user enters at URI
 	URI         string
 	CompleteURI string        // URI with the user code included; may be empty
@@ -34,7 +34,9 @@ func (p *Provider) Device(ctx context.Context) (Device, error) {
 			WithHint("log in on a machine with a browser, without --device")
 	}
 	config := oauth2.Config{ClientID: p.settings.ClientID, Endpoint: c.endpoint, Scopes: c.scopes}
-	client, options := *p.client, []oauth2.AuthCodeOption(nil)
+	// RFC 8628 has no PKCE, so most providers ignore the challenge. Keycloak requires it if the client enforces PKCE.
+	verifier := oauth2.GenerateVerifier()
+	client, options := *p.client, []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(verifier)}
 	if p.settings.ClientSecret != "" { // oauth2 omits the secret from this request
 		if c.endpoint.AuthStyle == oauth2.AuthStyleInHeader {
 			client.Transport = basicAuthTransport{client.Transport, p.settings}
@@ -47,13 +49,13 @@ func (p *Provider) Device(ctx context.Context) (Device, error) {
 		return Device{}, p.invalidateOn(p.endpointError(c, op, err, nil))
 	}
 	d := Device{
-		Code: resp.DeviceCode, UserCode: resp.UserCode, URI: resp.VerificationURI, CompleteURI: resp.VerificationURIComplete,
+		Code: verifier + " " + resp.DeviceCode, UserCode: resp.UserCode, URI: resp.VerificationURI, CompleteURI: resp.VerificationURIComplete,
 		Interval: time.Duration(resp.Interval) * time.Second, Expires: resp.Expiry,
 	}
 	if d.Interval <= 0 {
 		d.Interval = 5 * time.Second // RFC 8628, section 3.2
 	}
-	if d.Code == "" || d.UserCode == "" || d.Expires.IsZero() {
+	if resp.DeviceCode == "" || d.UserCode == "" || d.Expires.IsZero() {
 		return Device{}, p.invalidateOn(p.unavailableError(op, errors.New("the response has no code or no expiry time")))
 	}
 	if err := checkSecureURL(d.URI); err != nil { // the user will open this URL

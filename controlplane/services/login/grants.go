@@ -24,7 +24,10 @@ func (p *Provider) Exchange(ctx context.Context, redirect, code, verifier, nonce
 // Callers must wait Device.Interval between calls. The error is errs.Denied if the user declined or the code has
 // expired.
 func (p *Provider) Poll(ctx context.Context, code string) (user User, done bool, err error) {
-	user, err = p.grant(ctx, url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "device_code": {code}}, nil)
+	verifier, code, _ := strings.Cut(code, " ")
+	user, err = p.grant(ctx, url.Values{
+		"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "device_code": {code}, "code_verifier": {verifier},
+	}, nil)
 	if r, ok := errors.AsType[*oauthError](err); ok && (r.code == "authorization_pending" || r.code == "slow_down") {
 		return User{}, false, nil
 	}

@@ -279,11 +279,11 @@ func TestSlowDown(t *testing.T) {
 		}
 		respondWith(http.StatusBadRequest, `{"error":"slow_down"}`)(w, r)
 	}
-	if _, done, err := s.client().Poll(t.Context(), "devicecode"); done || err != nil {
+	if _, done, err := s.client().Poll(t.Context(), "verifier devicecode"); done || err != nil {
 		t.Errorf("Poll after slow_down = %t, %v; want false and no error", done, err)
 	}
 	s.token = respondWith(http.StatusBadRequest, `{"error":"access_denied"}`)
-	if _, done, err := s.client().Poll(t.Context(), "devicecode"); done || !errors.Is(err, errs.Denied) {
+	if _, done, err := s.client().Poll(t.Context(), "verifier devicecode"); done || !errors.Is(err, errs.Denied) {
 		t.Errorf("Poll after access_denied = %t, %v; want false and Denied", done, err)
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/trust/seal"
 )
@@ -151,7 +152,7 @@ func (l *server) Finish(ctx context.Context, req *v1.FinishLoginRequest) (*v1.Fi
 		return nil, err
 	}
 	token, session := newSession(req.GetClient())
-	s, err := l.storeSession(ctx, user, token, session)
+	s, err := l.storeSession(ctx, p, user, token, session)
 	return &v1.FinishLoginResponse{Session: s}, err
 }
 
@@ -227,7 +228,7 @@ func (l *server) renew(ctx context.Context, old identity.Session, payload renewa
 	case user.Subject != old.Subject:
 		return nil, errs.E(errs.Unauthenticated, "renew session", "the provider returned a different user's account").WithHint("run `runink login` to start a new session")
 	}
-	return l.storeSession(ctx, user, payload.Token, old)
+	return l.storeSession(ctx, p, user, payload.Token, old)
 }
 
 // lookupRenewal returns the cached response to a recent identical renewal, or nil.
@@ -254,13 +255,17 @@ func (l *server) cacheRenewal(id, renewalToken string, session *v1.LoginSession)
 
 // storeSession stores the session of an authenticated user, and returns the session with its token and renewal
 // token.
-func (l *server) storeSession(ctx context.Context, user User, token string, s identity.Session) (*v1.LoginSession, error) {
+func (l *server) storeSession(ctx context.Context, p *Provider, user User, token string, s identity.Session) (*v1.LoginSession, error) {
 	s.Subject, s.Name, s.Groups, s.Renewable = user.Subject, user.Name, user.Groups, user.RefreshToken != ""
-	if err := l.h.ProposeAs(ctx, "user:"+user.Name, identity.CmdSessionPut, s, "", &s); err != nil {
+	v, err := l.h.Barn.View(ctx, barn.Linearizable)
+	if err == nil && v.Has(feature.OwnedNames) {
+		s.Issuer = p.settings.Issuer
+		s.Name, err = s.OwnName(v)
+	}
+	if err != nil {
 		return nil, err
 	}
-	v, err := l.h.Barn.View(ctx, barn.Linearizable)
-	if err != nil {
+	if err := l.h.ProposeAs(ctx, "user:"+s.Name, identity.CmdSessionPut, s, "", &s); err != nil {
 		return nil, err
 	}
 	out, err := sessionMessage(v, s)

@@ -16,7 +16,7 @@ import (
 	"github.com/runink/runink/internal/trust/pki"
 )
 
-const week = 7 * 24 * time.Hour
+const week = 7 * day
 
 // credential is something with an expiry time that a person has to renew. docs/operate/expiry.md lists them all.
 type credential struct {
@@ -146,7 +146,7 @@ func apiKeys(v barn.View) (all []credential, err error) {
 		}
 		owner := strings.TrimSpace(cmp.Or(k.Herd, k.Role) + " " + cmp.Or(k.Name, k.Account))
 		all = append(all, credential{
-			name: "API key " + k.ID + " (" + owner + ")", expires: k.Expires, notice: min(life/2, health.ExpiryWarning), vital: boots,
+			name: "API key " + k.ID + " (" + owner + ")", expires: k.Expires, notice: min(life/2, health.ExpiryWarning), vital: boots && k.IdleDays == 0,
 			advice: "revoke the key if it is no longer needed; otherwise run", command: "runink apikey renew " + k.ID,
 		})
 	}

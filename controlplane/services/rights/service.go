@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/slicesx"
 	"github.com/runink/runink/internal/trust/pki"
 )
@@ -70,9 +71,17 @@ func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.C
 	if p := service.CallerOf(ctx); req.GetRole() == identity.KeyNetboot && p.Role != service.Operator {
 		return nil, errs.E(errs.Denied, "create API key", "%s may not create netboot keys", p).WithField("role").WithHint("ask an operator to create the key")
 	}
-	role, err := i.roleOfKey(ctx, req)
+	v, err := i.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return nil, err
+	}
+	role, err := roleOfKey(v, req)
+	if err != nil {
+		return nil, err
+	}
+	var parent string
+	if v.Has(feature.DependentKeys) {
+		parent = service.CallerOf(ctx).KeyID()
 	}
 	credential, err := i.h.Credential(ctx, identity.KeyText, "API key", req.GetRequestId())
 	if err != nil {
@@ -81,6 +90,7 @@ func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.C
 	var k identity.Key
 	if err := i.h.Propose(ctx, identity.CmdKeyCreate, identity.Key{
 		ID: credential.ID, Hash: credential.Hash, Herd: req.GetHerd(), Role: role, Account: req.GetAccount(), Name: req.GetName(),
+		Parent:  parent,
 		Expires: keyExpiry(role, req.GetTtlSeconds(), identity.DefaultKeyLife),
 	}, req.GetRequestId(), &k); err != nil {
 		return nil, err
@@ -101,7 +111,8 @@ func keyExpiry(role string, ttlSeconds int64, defaultLife time.Duration) time.Ti
 	return time.Now().Add(ttl).Truncate(time.Millisecond)
 }
 
-// RenewKey implements IdentityService. A user who may create a key may renew it, except the key's own holder.
+// RenewKey implements IdentityService. A person who may create a key may renew it. A key may renew only its children,
+// because any other renewal would outlast the key's own revocation.
 func (i *server) RenewKey(ctx context.Context, req *v1.RenewKeyRequest) (*v1.Key, error) {
 	const op = "renew API key"
 	v, err := i.h.Barn.View(ctx, barn.Linearizable)
@@ -115,8 +126,9 @@ func (i *server) RenewKey(ctx context.Context, req *v1.RenewKeyRequest) (*v1.Key
 		return nil, err
 	case !ok, !caller.InHerd(k.Herd), k.Herd == "" && caller.Role != service.Operator:
 		return nil, identity.KeyNotFound(op, req.GetId())
-	case caller.Name == k.ID:
-		return nil, errs.E(errs.Denied, op, "an API key cannot renew itself").WithField("id").WithHint("ask an operator or another admin")
+	case caller.KeyID() != "" && caller.KeyID() != k.Parent:
+		return nil, errs.E(errs.Denied, op, "an API key can renew only the keys that end with it").WithField("id").
+			WithHint("run the command as an operator, or after `runink login` as an admin")
 	}
 	p := identity.KeyRenew{ID: k.ID, Expires: keyExpiry(k.Role, req.GetTtlSeconds(), k.Lifetime())}
 	if err := i.h.Propose(ctx, identity.CmdKeyRenew, p, req.GetRequestId(), &k); err != nil {
@@ -128,16 +140,12 @@ func (i *server) RenewKey(ctx context.Context, req *v1.RenewKeyRequest) (*v1.Key
 // roleOfKey returns the role of a new key. If the request names a service account that does not exist, roleOfKey
 // rejects it. The command handler cannot be relied on for this check, because a replica at state version 1 would
 // ignore the account and create the key anyway.
-func (i *server) roleOfKey(ctx context.Context, req *v1.CreateKeyRequest) (string, error) {
+func roleOfKey(v barn.View, req *v1.CreateKeyRequest) (string, error) {
 	if req.GetAccount() == "" {
 		if req.GetRole() == "" {
 			return "", errs.E(errs.Invalid, "create API key", "a role or an account is required").WithField("role").WithHint("use viewer, runner, admin or netboot")
 		}
 		return req.GetRole(), nil
-	}
-	v, err := i.h.Barn.View(ctx, barn.Linearizable)
-	if err != nil {
-		return "", err
 	}
 	a, err := identity.ReadAccount(v, req.GetHerd(), req.GetAccount())
 	return cmp.Or(req.GetRole(), a.Role), err
@@ -145,7 +153,7 @@ func (i *server) roleOfKey(ctx context.Context, req *v1.CreateKeyRequest) (strin
 
 func keyMessage(k identity.Key) *v1.Key {
 	return &v1.Key{
-		Id: k.ID, Herd: k.Herd, Role: k.Role, Account: k.Account, Name: k.Name, Revoked: k.Revoked,
+		Id: k.ID, Herd: k.Herd, Role: k.Role, Account: k.Account, Name: k.Name, Revoked: k.Revoked, Creator: k.By, Parent: k.Parent,
 		Expires: timestamppb.New(k.Expires), Created: timestamppb.New(k.Created),
 	}
 }

@@ -40,10 +40,9 @@ func TestKeysAreRenewed(t *testing.T) {
 			if _, err := target.client.WhoAmI(ctx, &v1.WhoAmIRequest{}); works(target) != (err == nil) {
 				c.violation("using %v: %v", target, err)
 			}
-			allowed := works(caller) && caller.Role == "admin" && caller.Herd == target.Herd && caller != target
-			if c.random.IntN(2) == 0 {
+			allowed := c.random.IntN(2) == 0 // The operator has created all the keys, so none may renew another.
+			if allowed {
 				caller.client = operator
-				allowed = true
 			}
 			ttl := pick(c.random, []int64{0, 3, 9})
 			renewed, err := caller.client.RenewKey(ctx, &v1.RenewKeyRequest{Id: target.Id, TtlSeconds: ttl})
