@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/runink/runink/agent/telemetry"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -178,7 +179,7 @@ func TestForgetRequiresLogRetention(t *testing.T) {
 		t.Errorf("remaining attempts = %v, want none", a.attempts)
 	}
 	// The logs are tracked, so they are removed as soon as they exceed the limit.
-	a.logs.Configure(1, "")
+	a.logs.Configure(1, telemetry.Receiver{})
 	next := a.newAttempt("r/next@1", "")
 	if err := next.openLogs("h"); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/runink/runink/agent/telemetry"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
@@ -398,7 +399,7 @@ func (s *session) reconcileLoop(ctx context.Context) error {
 			}
 		case d = <-s.desired:
 			renewed = s.renewed
-			s.a.logs.Configure(d.GetLogBytes(), d.GetLogReceiver())
+			s.a.logs.Configure(d.GetLogBytes(), telemetry.Receiver{Address: d.GetLogReceiver(), CA: d.GetLogReceiverCa()})
 			if err := s.a.reconcile(ctx, d); err != nil {
 				return err
 			}

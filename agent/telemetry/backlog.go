@@ -8,7 +8,7 @@ type forwardStats struct{ backlog, sent, lost, errors int64 }
 func (f *forwarder) stats() forwardStats {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.receiver == "" {
+	if f.receiver.Address == "" {
 		return f.totals
 	}
 	var backlog int64

@@ -2,8 +2,10 @@ package telemetry
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"net"
 	"os"
@@ -15,20 +17,27 @@ import (
 
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/trust/authorities"
 )
 
 // fluentTimeout is how long a receiver may take to accept a connection or acknowledge a batch. It is multiplied by
 // TimeScale.
 const fluentTimeout = 30 * time.Second
 
+// Receiver is where logs are forwarded to.
+type Receiver struct {
+	Address string // fluent+tls://host:port or fluent://host:port; empty for none
+	CA      string // PEM; if empty, the public roots verify a receiver with TLS
+}
+
 // fluentClient sends batches of lines using version 1 of the Fluent Forward protocol. It uses the message types of
 // Fluent's own library, but not its Logger, which waits for an acknowledgement after every line. It is not safe for
 // concurrent use.
 type fluentClient struct {
-	address string // fluent://host:port
-	timeout time.Duration
-	dial    dialFunc
-	conn    net.Conn
+	receiver Receiver
+	timeout  time.Duration
+	dial     dialFunc
+	conn     net.Conn
 
 	// halvings is the number of times that the batch size has been halved. Without halving, a receiver that is too
 	// slow for a full batch would be sent the same batch forever.
@@ -69,7 +78,7 @@ func (r *fluentClient) send(ctx context.Context, tag string, timestamp time.Time
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			r.halvings = min(r.halvings+3, batchLinesLog2)
 		}
-		return 0, errs.E(errs.Unavailable, "send logs to "+r.address, "%w", errors.Join(err, r.close()))
+		return 0, errs.E(errs.Unavailable, "send logs to "+r.receiver.Address, "%w", errors.Join(err, r.close()))
 	}
 	if sent < len(text) && time.Since(begin) < r.timeout/4 {
 		r.halvings = max(r.halvings-1, 0)
@@ -82,7 +91,7 @@ func (r *fluentClient) exchange(ctx context.Context, tag string, entries []fluen
 	defer cancel()
 	if r.conn == nil {
 		var err error
-		if r.conn, err = r.dial(ctx, "tcp", strings.TrimPrefix(r.address, "fluent://")); err != nil {
+		if r.conn, err = r.connect(ctx); err != nil {
 			r.conn = nil
 			return err
 		}
@@ -110,6 +119,20 @@ func (r *fluentClient) exchange(ctx context.Context, tag string, entries []fluen
 		return errs.E(errs.Corrupt, "", "the receiver acknowledged chunk %.40q instead of %q", ack.Ack, id)
 	}
 	return nil
+}
+
+func (r *fluentClient) connect(ctx context.Context) (net.Conn, error) {
+	scheme, address, _ := strings.Cut(r.receiver.Address, "://")
+	conn, err := r.dial(ctx, "tcp", address)
+	if err != nil || scheme == "fluent" {
+		return conn, err
+	}
+	host, _, hostErr := net.SplitHostPort(address)
+	roots, err := authorities.Pool(r.receiver.CA)
+	if err := cmp.Or(hostErr, err); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return tls.Client(conn, &tls.Config{ServerName: host, RootCAs: roots, MinVersion: tls.VersionTLS12}), nil // The first write does the handshake.
 }
 
 func (r *fluentClient) close() error {

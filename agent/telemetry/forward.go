@@ -45,14 +45,14 @@ type forwardState struct {
 // never blocks a slice.
 type forwarder struct {
 	mu       sync.Mutex
-	receiver string                   // empty if forwarding is disabled
+	receiver Receiver
 	logs     map[string]*forwardState // by log directory
 	totals   forwardStats
 
 	wake chan struct{} // signalled when a log rotates, because its oldest segment may soon be removed
 }
 
-func (f *forwarder) setReceiver(receiver string) {
+func (f *forwarder) setReceiver(receiver Receiver) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.receiver = receiver
@@ -64,7 +64,7 @@ func (ls *Logs) StartForwarding(t *SliceLog) error {
 	f := &ls.forwarder
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.receiver == "" || f.logs[ls.logDir(t.id)] != nil || t.Empty() {
+	if f.receiver.Address == "" || f.logs[ls.logDir(t.id)] != nil || t.Empty() {
 		return nil
 	}
 	if t.herd == "" {
@@ -176,13 +176,13 @@ func (ls *Logs) forwardAll(ctx context.Context, r *fluentClient) (more bool, err
 	receiver := f.receiver
 	logs := maps.Clone(f.logs)
 	f.mu.Unlock()
-	if receiver != r.address {
+	if receiver != r.receiver {
 		if err := r.close(); err != nil {
 			ls.cfg.Log.Warn("failed to close the connection to the previous log receiver", "err", err)
 		}
-		r.address = receiver
+		r.receiver = receiver
 	}
-	if receiver == "" {
+	if receiver.Address == "" {
 		return false, nil
 	}
 	for dir, state := range mapsx.Sorted(logs) {

@@ -104,7 +104,7 @@ func newLoggingSlice(t *testing.T, receiver *memoryReceiver) *loggingSlice {
 		}
 	})
 	s.live.log.Store(s.SliceLog)
-	node.forwarder.setReceiver("fluent://receiver.invalid:24224")
+	node.forwarder.setReceiver(Receiver{Address: "fluent://receiver.invalid:24224"})
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	wg.Go(func() { node.forwardLogs(t.Context(), receiver.dial) })

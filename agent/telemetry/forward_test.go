@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -69,7 +71,7 @@ func TestLogsArriveAtAReceiver(t *testing.T) {
 		}
 	}
 	run := func() (stop func()) {
-		node.forwarder = forwarder{logs: map[string]*forwardState{}, receiver: "fluent://" + c.Fluent}
+		node.forwarder = forwarder{logs: map[string]*forwardState{}, receiver: Receiver{Address: "fluent://" + c.Fluent}}
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { node.forwardLogs(ctx, node.dialReceiver) })
@@ -117,12 +119,60 @@ func TestReceiverThatDoesNotAcknowledge(t *testing.T) {
 				_, _ = c.Write(answer)
 				_, _ = io.Copy(io.Discard, c) // until the sender closes the connection
 			}()
-			r := &fluentClient{address: "fluent://" + l.Addr().String(), timeout: 200 * time.Millisecond, dial: (&net.Dialer{}).DialContext}
+			r := &fluentClient{receiver: Receiver{Address: "fluent://" + l.Addr().String()}, timeout: 200 * time.Millisecond, dial: (&net.Dialer{}).DialContext}
 			if _, err := r.send(t.Context(), "runink.h", time.Now(), newLineEncoder(nil), []byte("a\n")); !errors.Is(err, errs.Unavailable) {
 				t.Errorf("got %v, want Unavailable", err)
 			}
 			if r.conn != nil {
 				t.Error("the connection was kept for reuse")
+			}
+		})
+	}
+}
+
+func TestReceiverWithTLS(t *testing.T) {
+	certificate, key := servers.Certificate(t, t.TempDir(), "127.0.0.1")
+	other, _ := servers.Certificate(t, t.TempDir(), "127.0.0.1")
+	pair, err := tls.LoadX509KeyPair(certificate, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		caFile, host string
+		want         []string
+	}{
+		"its CA":       {certificate, "127.0.0.1", []string{"a"}},
+		"another CA":   {other, "127.0.0.1", nil},
+		"another name": {certificate, "logs.invalid", nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ca, err := os.ReadFile(c.caFile)
+			if err != nil {
+				t.Fatal(err)
+			}
+			l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			var receiver memoryReceiver
+			var wg sync.WaitGroup
+			wg.Go(func() {
+				if conn, err := l.Accept(); err == nil {
+					receiver.serve(conn)
+				}
+			})
+			dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
+			r := &fluentClient{receiver: Receiver{"fluent+tls://" + c.host + ":24224", string(ca)}, timeout: time.Hour, dial: dial}
+			_, err = r.send(t.Context(), "runink.h", time.Now(), newLineEncoder(nil), []byte("a\n"))
+			if _, isRefused := errors.AsType[*tls.CertificateVerificationError](err); isRefused != (c.want == nil) {
+				t.Errorf("send: %v", err)
+			}
+			if err := r.close(); err != nil {
+				t.Error(err)
+			}
+			if wg.Wait(); !slices.Equal(receiver.lines, c.want) {
+				t.Errorf("the receiver has %q, want %q", receiver.lines, c.want)
 			}
 		})
 	}

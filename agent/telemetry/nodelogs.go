@@ -44,8 +44,8 @@ func NewLogs(cfg LogsConfig) *Logs {
 }
 
 // Configure applies the leader's settings: the size limit for the logs of finished slices (0 for the default), and the
-// receiver that logs are forwarded to ("" for none).
-func (ls *Logs) Configure(limit int64, receiver string) {
+// receiver that logs are forwarded to.
+func (ls *Logs) Configure(limit int64, receiver Receiver) {
 	ls.retention.setLimit(limit)
 	ls.forwarder.setReceiver(receiver)
 }

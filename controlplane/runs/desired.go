@@ -82,6 +82,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 		return nil, err
 	}
 	d.Drain, d.AcknowledgedTo, d.LogBytes, d.LogReceiver = ns.Draining, ackedTo, retentionSettings.LogBytes, receiver.Address
+	d.LogReceiverCa = receiver.CA
 	d.SubmitHost = ns.IsSubmitHost()
 	for _, k := range acked {
 		d.Acknowledged = append(d.Acknowledged, &apiv1.SliceKey{Run: k.Run, Slice: k.Slice, Epoch: k.Epoch})

@@ -15,6 +15,7 @@ func TestReceiverOf(t *testing.T) {
 		"fluent://[2001:db8::1]:24225":   "fluent://[2001:db8::1]:24225",
 		"logs.example.com:24224":         "refused",
 		"http://logs.example.com":        "refused",
+		"fluent+tls://logs.example.com":  "fluent+tls://logs.example.com:24224",
 		"fluent://:24224":                "refused",
 		"fluent://logs.example.com:0":    "refused",
 		"fluent://logs.example.com:x":    "refused",

@@ -9,6 +9,9 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/trust/authorities"
 )
 
 // GetAddress implements ClusterService.
@@ -28,7 +31,7 @@ func (s *server) GetLogReceiver(ctx context.Context, _ *v1.GetLogReceiverRequest
 		return nil, err
 	}
 	r, err := model.LogReceiver(v)
-	return &v1.LogReceiver{Address: r.Address}, err
+	return &v1.LogReceiver{Address: r.Address, Ca: r.CA}, err
 }
 
 // SetLogReceiver implements ClusterService.
@@ -37,10 +40,31 @@ func (s *server) SetLogReceiver(ctx context.Context, req *v1.SetLogReceiverReque
 	if err != nil {
 		return nil, err
 	}
+	r.CA = req.GetReceiver().GetCa()
+	if err := s.checkReceiverTLS(ctx, r); err != nil {
+		return nil, err
+	}
 	if err := s.h.Propose(ctx, lifecycle.CmdLogReceiver, r, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}
-	return &v1.LogReceiver{Address: r.Address}, nil
+	return &v1.LogReceiver{Address: r.Address, Ca: r.CA}, nil
+}
+
+func (s *server) checkReceiverTLS(ctx context.Context, r model.Receiver) error {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	switch {
+	case err != nil:
+		return err
+	case r.UsesTLS() && !v.Has(feature.LogsOverTLS):
+		return feature.LogsOverTLS.Missing("log forwarding with TLS")
+	case r.CA == "":
+		return nil
+	case !r.UsesTLS():
+		return errs.E(errs.Invalid, "set log receiver", "there is a CA, but the connection would not use TLS").WithField("ca").
+			WithHint("use an address that starts with fluent+tls://")
+	}
+	_, err = authorities.Pool(r.CA)
+	return err
 }
 
 // GetRetention implements ClusterService.
