@@ -34,6 +34,9 @@ func newClient(p *parsedEndpoint, auth string) (*http.Client, error) {
 		return nil, trust.Unused("use an https:// URI")
 	}
 	name, value, err := credentials(secret.Credentials)
+	if err == nil && name != "" {
+		err = trust.CheckURL(p.url.String(), p.options)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // Options of @source and @sink. The name "header" is already taken by the CSV format.
@@ -26,6 +27,7 @@ type parsedEndpoint struct {
 	method    string
 	header    http.Header
 	redirects []string // host:port
+	options   map[string]string
 }
 
 // parseEndpoint parses and validates an endpoint.
@@ -39,19 +41,19 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	case u.Hostname() == "":
 		return parsedEndpoint{}, connector.InvalidField("uri", "use the form https://HOST/PATH", "the URI does not specify a server")
 	}
-	names := []string{optionHeaders, optionRedirects}
+	names := []string{optionHeaders, optionRedirects, trust.OptionAllowHTTP}
 	if e.Sink {
-		names = []string{optionHeaders, optionMethod}
+		names = []string{optionHeaders, optionMethod, trust.OptionAllowHTTP}
 	}
 	for name, value := range e.Options {
 		if !slices.Contains(names, name) {
-			return parsedEndpoint{}, connector.InvalidField(name, "the supported options are "+strings.Join(names, " and "), "an HTTP %s has no option %s", blockKind(e.Sink), name)
+			return parsedEndpoint{}, connector.InvalidField(name, "the supported options are "+strings.Join(names, ", "), "an HTTP %s has no option %s", blockKind(e.Sink), name)
 		}
 		if strings.Contains(value, "${") { // the server would treat it as literal text
 			return parsedEndpoint{}, connector.InvalidField(name, "use the parameter in the URI instead", "%s= cannot contain parameters", name)
 		}
 	}
-	p := parsedEndpoint{url: u, method: http.MethodGet}
+	p := parsedEndpoint{url: u, method: http.MethodGet, options: e.Options}
 	if e.Sink {
 		p.method = cmp.Or(strings.ToUpper(e.Options[optionMethod]), http.MethodPost)
 		if p.method != http.MethodPost && p.method != http.MethodPut {

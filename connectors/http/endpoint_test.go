@@ -111,6 +111,6 @@ func TestCredentials(t *testing.T) {
 
 func TestEgress(t *testing.T) {
 	for _, uri := range []string{"https://shop.example.org/a", "http://shop.example.org:8080/a"} {
-		connectortest.Egress(t, &httpConnector{}, connector.Endpoint{URI: uri, Auth: "Bearer planted"})
+		connectortest.Egress(t, &httpConnector{}, connector.Endpoint{URI: uri, Auth: "Bearer planted", Options: map[string]string{"allow_http": "true"}})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // Options of @source and @sink, in addition to those for S3.
@@ -203,6 +204,10 @@ func (s *tables) Plan(e connector.Endpoint) (facts connector.Facts, err error) {
 	return facts, err
 }
 
+func isOnlyForStore(option string) bool {
+	return lake.IsOption(option) && option != trust.OptionAllowHTTP
+}
+
 func planCatalog(ctx context.Context, e connector.Endpoint) (connector.Facts, error) {
 	facts := connector.Facts{Format: "parquet", Options: maps.Clone(e.Options), Name: strings.TrimPrefix(e.URI, "iceberg://")}
 	if _, err := parseIdentifier(e.URI); err != nil {
@@ -232,7 +237,7 @@ func planCatalog(ctx context.Context, e connector.Endpoint) (connector.Facts, er
 	var err error
 	if bucket != "" {
 		err = lake.PlanS3(ctx, &facts, bucket)
-	} else if slices.ContainsFunc(slices.Collect(maps.Keys(e.Options)), lake.IsOption) {
+	} else if slices.ContainsFunc(slices.Collect(maps.Keys(e.Options)), isOnlyForStore) {
 		err = connector.Invalid("add bucket=", "the bucket that holds the table's files is unknown")
 	}
 	slices.Sort(facts.Hosts)

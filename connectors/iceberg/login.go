@@ -50,6 +50,12 @@ func (l login) transport(options map[string]string, storeSecret, catalogURL stri
 	if err != nil {
 		return nil, err
 	}
+	tokenURL := cmp.Or(options[optionTokenURL], catalogURL+"/v1/oauth/tokens")
+	if l != (login{}) {
+		if err := cmp.Or(trust.CheckURL(catalogURL, options), trust.CheckURL(tokenURL, options)); err != nil {
+			return nil, err
+		}
+	}
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := connector.Dial(ctx, network, address)
 		if err != nil {
@@ -70,7 +76,7 @@ func (l login) transport(options map[string]string, storeSecret, catalogURL stri
 	default:
 		config := clientcredentials.Config{
 			ClientID: id, ClientSecret: key, AuthStyle: oauth2.AuthStyleInParams,
-			TokenURL: cmp.Or(options[optionTokenURL], catalogURL+"/v1/oauth/tokens"), Scopes: []string{cmp.Or(options[optionScope], "catalog")},
+			TokenURL: tokenURL, Scopes: []string{cmp.Or(options[optionScope], "catalog")},
 		}
 		noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		tokens = config.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{CheckRedirect: noRedirects, Transport: plain}))

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -41,7 +43,7 @@ func open(ctx context.Context, p *parsedEndpoint, auth string, extraOptions ...k
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		c, err := p.dial(ctx, network, address, secret.tls)
+		c, err := p.dial(ctx, network, address, secret)
 		if isPermanent(err) {
 			cancel(err)
 		}
@@ -94,31 +96,57 @@ func (p *parsedEndpoint) saslMechanism(c credentials) (sasl.Mechanism, error) {
 const dialTimeout = 10 * time.Second
 
 // dial connects to a broker that is listed in the URI or advertised by another broker.
-func (p *parsedEndpoint) dial(ctx context.Context, network, address string, cfg *tls.Config) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+func (p *parsedEndpoint) dial(ctx context.Context, network, address string, secret credentials) (net.Conn, error) {
+	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	c, err := connector.Dial(ctx, network, address)
+	c, err := connector.Dial(dialCtx, network, address)
 	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent && !slices.Contains(p.brokers, address) {
 		return nil, &connector.Error{
 			Err: fmt.Errorf("the cluster has a broker that is not listed in the URI: %w", err), Permanent: true, Field: "uri",
 			Hint: `list all brokers in the URI, or add an option such as brokers="*.example.org:9092", and allow the herd to connect to them`,
 		}
 	}
-	if err != nil || !p.tls {
+	if err != nil || !p.usesTLS(address, secret) {
 		return c, err
 	}
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	cfg = cfg.Clone()
+	cfg := secret.tls.Clone()
 	cfg.ServerName = host
 	secure := tls.Client(c, cfg)
-	if err := secure.HandshakeContext(ctx); err != nil {
+	if err := secure.HandshakeContext(dialCtx); err != nil {
 		_ = c.Close() // the handshake error is more useful
-		return nil, err
+		if trust.Hint(err) != "" {
+			return nil, err
+		}
+		_, isOtherProtocol := errors.AsType[tls.RecordHeaderError](err)
+		return nil, &connector.Error{
+			Err: fmt.Errorf("TLS handshake with %s: %w", address, err), Permanent: isOtherProtocol || answersWithoutTLS(ctx, network, address),
+			Hint: "use the broker's TLS port, " + trust.OptOut("tls=false"),
+		}
 	}
 	return secure, nil
+}
+
+// answersWithoutTLS asks a broker for its versions, which needs no credentials. A broker without TLS closes or ignores a
+// handshake, but so does one that is restarting.
+func answersWithoutTLS(ctx context.Context, network, address string) bool {
+	const correlationID = 7
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	c, err := connector.Dial(ctx, network, address)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	if _, err := c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), correlationID)); err != nil {
+		return false
+	}
+	var header struct{ Size, CorrelationID int32 }
+	return binary.Read(c, binary.BigEndian, &header) == nil && header.CorrelationID == correlationID
 }
 
 // isPermanent reports whether a connection error will persist until a user intervenes.
@@ -126,6 +154,5 @@ func isPermanent(err error) bool {
 	if e, ok := errors.AsType[*connector.Error](err); ok {
 		return e.Permanent
 	}
-	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
-	return notTLS || trust.Hint(err) != ""
+	return trust.Hint(err) != ""
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // Options of @source and @sink.
@@ -58,7 +59,8 @@ type parsedEndpoint struct {
 	extraBrokers    []string // other brokers that the cluster may advertise, as host:port or *.suffix:port
 	topic           string
 	sasl            string
-	tls             bool
+	tls, plaintext  bool // tls=true and tls=false; see usesTLS
+	options         map[string]string
 	maxVersions     *kversion.Versions // nil unless protocol= is set
 	from, to        position           // sources only
 	columns         metadataColumns    // sources only
@@ -92,9 +94,10 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	names := []string{
 		optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol,
 		optionRegistry, optionUnknown, optionChanges, optionOperation, optionEncodings, optionUnavailable, optionTransactions, optionTransactionTopic,
+		trust.OptionAllowHTTP,
 	}
 	if e.Sink {
-		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol, optionRegistry, optionMessages, optionType, optionMode, optionOperation}
+		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionBrokers, optionProtocol, optionRegistry, optionMessages, optionType, optionMode, optionOperation, trust.OptionAllowHTTP}
 	}
 	for name := range e.Options {
 		if !slices.Contains(names, name) {
@@ -109,6 +112,7 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 			return parsedEndpoint{}, connector.InvalidField(optionProtocol, `name a release from 1.0 on, such as protocol="2.0"`, "unsupported Kafka release %q", release)
 		}
 	}
+	p.options = e.Options
 	if err := p.parseSecurityOptions(e.Options[optionTLS]); err != nil {
 		return parsedEndpoint{}, err
 	}
@@ -189,17 +193,20 @@ func (p *parsedEndpoint) parseSecurityOptions(text string) error {
 		return connector.InvalidField(optionSASL, "use one of "+strings.Join(mechanisms, ", "), "unsupported SASL mechanism %q", p.sasl)
 	}
 	if text == "" {
-		if p.sasl == saslPlain {
-			return connector.InvalidField(optionSASL, "also set tls=true, or set tls=false if anyone on the network may see the password", "sasl=plain sends the password in clear text")
-		}
 		return nil
 	}
 	useTLS, err := strconv.ParseBool(text)
 	if err != nil {
 		return connector.InvalidField(optionTLS, "use true or false", "%q is not a boolean", text)
 	}
-	p.tls = useTLS
+	p.tls, p.plaintext = useTLS, !useTLS
 	return nil
+}
+
+// usesTLS reports whether the connection to a broker uses TLS. The brokers that a cluster advertises may be on other machines than
+// those in the URI.
+func (p *parsedEndpoint) usesTLS(broker string, c credentials) bool {
+	return p.tls || !p.plaintext && c.Kafka != "" && trust.NeedsTLS(broker)
 }
 
 // Plan implements connector.Connector. A sink is exactly-once (Facts.Once) and may reject individual rows
@@ -222,7 +229,7 @@ func (*kafkaConnector) Plan(e connector.Endpoint) (connector.Facts, error) {
 	}
 	if p.table != nil {
 		facts.Operation, facts.Keyed = p.table.operation.column, true
-		facts.Log, facts.Login = strings.Join(slices.Sorted(slices.Values(p.brokers)), ","), fmt.Sprintf("%s %t %s", p.sasl, p.tls, e.Options[optionProtocol])
+		facts.Log, facts.Login = strings.Join(slices.Sorted(slices.Values(p.brokers)), ","), fmt.Sprintf("%s %t %t %s", p.sasl, p.tls, p.plaintext, e.Options[optionProtocol])
 		if p.table.splitsTransactions { // It needs no shared feed. Without any Log, setting the option would invalidate its state.
 			facts.Log += " " + e.Block
 		}

@@ -77,7 +77,6 @@ func TestPlanErrors(t *testing.T) {
 		"an invalid position":          {option: "from", value: "yesterday", field: "from"},
 		"a negative offset":            {option: "to", value: "-5", field: "to"},
 		"an unknown SASL mechanism":    {option: "sasl", value: "kerberos", field: "sasl"},
-		"a password without TLS":       {option: "sasl", value: "plain", field: "sasl"},
 		"a registry without a scheme":  {option: "registry", value: "r:8081", field: "registry"},
 		"credentials for the registry": {option: "registry", value: "https://me:planted@r", field: "registry"},
 		"an unknown message format":    {option: "messages", value: "thrift", sink: true, field: "messages"},

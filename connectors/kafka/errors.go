@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -35,10 +34,6 @@ func explain(ctx context.Context, err error, format string, args ...any) error {
 	}
 	if hint := trust.Hint(err); hint != "" {
 		out.Hint, out.Permanent = hint, true
-		return out
-	}
-	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		out.Hint, out.Permanent = "remove tls=true, or use the broker's TLS port", true
 		return out
 	}
 	if errors.Is(err, io.EOF) { // some brokers just close the connection of a client that they reject

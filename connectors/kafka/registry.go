@@ -102,6 +102,11 @@ func (p *parsedEndpoint) openRegistry(auth string) (*registry, error) {
 		if !ok || user == "" {
 			return nil, errInvalidSecret()
 		}
+		for _, address := range p.registryURLs {
+			if err := trust.CheckURL(address, p.options); err != nil {
+				return nil, err
+			}
+		}
 		options = append(options, sr.BasicAuth(user, password))
 	}
 	r.Client, err = sr.NewClient(options...)

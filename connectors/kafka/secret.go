@@ -24,18 +24,18 @@ func (p *parsedEndpoint) parseCredentials(auth string) (c credentials, err error
 	if err != nil {
 		return c, err
 	}
-	if secret.Certificates() && !p.tls && !slices.ContainsFunc(p.registryURLs, func(address string) bool { return strings.HasPrefix(address, "https:") }) {
-		return c, trust.Unused("set tls=true")
-	}
-	auth, c.tls = secret.Credentials, secret.TLS
-	if !strings.HasPrefix(auth, "{") {
-		c.Kafka = auth
-		return c, nil
-	}
-	d := json.NewDecoder(strings.NewReader(auth))
+	c.tls = secret.TLS
+	d := json.NewDecoder(strings.NewReader(secret.Credentials))
 	d.DisallowUnknownFields()
-	if d.Decode(&c) != nil { // the error could include part of the secret
+	if !strings.HasPrefix(secret.Credentials, "{") {
+		c.Kafka = secret.Credentials
+	} else if d.Decode(&c) != nil { // the error could include part of the secret
 		return c, errInvalidSecret()
+	}
+	usesTLS := slices.ContainsFunc(p.brokers, func(broker string) bool { return p.usesTLS(broker, c) }) ||
+		slices.ContainsFunc(p.registryURLs, func(address string) bool { return strings.HasPrefix(address, "https:") })
+	if secret.Certificates() && !usesTLS {
+		return c, trust.Unused("set tls=true")
 	}
 	return c, nil
 }

@@ -80,7 +80,7 @@ func (s *server) replicaConfig(ctx context.Context, handler replication.EventHan
 		RawModeEnabled: true, VerifyChecksum: true, DisableRetrySync: true, HeartbeatPeriod: connector.AtEndEvery / 2,
 		SynchronousEventHandler: handler, EventCacheCount: 1, Logger: slog.New(slog.DiscardHandler),
 	}
-	if s.variables["Ssl_cipher"] != "" {
+	if s.variables["Ssl_cipher"] != "" || !s.config.AllowFallbackToPlaintext { // A proxy may end TLS before the server.
 		cfg.TLSConfig = s.config.TLS
 	}
 	cfg.Dialer = func(dialCtx context.Context, _, address string) (net.Conn, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // optionSSLMode is this connector's only additional @source option. It takes the same values as `mysql --ssl-mode`.
@@ -49,7 +50,11 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	if err != nil {
 		return parsedEndpoint{}, err
 	}
-	p := parsedEndpoint{Location: location, userSettings: userSettings, sslmode: strings.ToLower(cmp.Or(e.Options[optionSSLMode], userSettings["ssl-mode"], sslPreferred))}
+	defaultMode := sslPreferred
+	if trust.NeedsTLS(location.Host) {
+		defaultMode = sslVerifyIdentity
+	}
+	p := parsedEndpoint{Location: location, userSettings: userSettings, sslmode: strings.ToLower(cmp.Or(e.Options[optionSSLMode], userSettings["ssl-mode"], defaultMode))}
 	modes := []string{sslDisabled, sslPreferred, sslRequired, sslVerifyCA, sslVerifyIdentity}
 	if !slices.Contains(modes, p.sslmode) {
 		return parsedEndpoint{}, connector.InvalidField(optionSSLMode, "use one of "+strings.Join(modes, ", "), "invalid sslmode %q", p.sslmode)

@@ -40,7 +40,7 @@ func TestPlan(t *testing.T) {
 			endpoint: connector.Endpoint{URI: "mysql://db.example.org/shop", Options: options("table=orders")},
 			want: connector.Facts{
 				Hosts: []string{"db.example.org:3306"}, Format: "csv", Alone: true, Namespace: "mysql://db.example.org:3306", Name: "shop.orders",
-				Options: options("table=orders", "host=db.example.org", "port=3306", "database=shop", "sslmode=preferred"),
+				Options: options("table=orders", "host=db.example.org", "port=3306", "database=shop", "sslmode=verify_identity"),
 			},
 		},
 		"a table of another database": {
@@ -55,7 +55,7 @@ func TestPlan(t *testing.T) {
 			env:      options("MYSQL_HOST=db", "MYSQL_TCP_PORT=3307"),
 			want: connector.Facts{
 				Hosts: []string{"db:3307"}, Format: "csv", Alone: true, Namespace: "mysql://db:3307", Name: "shop",
-				Options: options("query=SELECT 1", "host=db", "port=3307", "database=shop", "sslmode=preferred"),
+				Options: options("query=SELECT 1", "host=db", "port=3307", "database=shop", "sslmode=verify_identity"),
 			},
 		},
 		"settings from the option file": {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // driverLog keeps the last line that the driver logged. The driver logs the cause of a broken connection but does
@@ -34,14 +35,14 @@ func (l *driverLog) explain(err error) error {
 
 // explain prefixes err with the operation that failed, and adds a hint.
 func explain(err error, format string, args ...any) error {
-	return sqldb.Explain(err, fmt.Sprintf(format, args...), serverError)
+	return sqldb.Explain(err, fmt.Sprintf(format, args...), "sslmode=required", serverError)
 }
 
 // serverError converts an error response from the server, or the driver's ErrNoTLS. It returns nil for any other
 // error.
 func serverError(err error) *connector.Error {
 	if errors.Is(err, mysql.ErrNoTLS) {
-		return &connector.Error{Err: errors.New("the server does not support TLS"), Hint: "enable TLS on the server, or use sslmode=preferred", Permanent: true}
+		return &connector.Error{Err: errors.New("the server does not support TLS"), Hint: "enable TLS on the server, " + trust.OptOut("sslmode=disabled"), Permanent: true}
 	}
 	e, ok := errors.AsType[*mysql.MySQLError](err)
 	if !ok {

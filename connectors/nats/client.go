@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -35,7 +36,8 @@ func open(ctx context.Context, p *parsedEndpoint, auth string, extraOptions ...j
 		nats.SkipHostLookup(),          // in a cluster, the node resolves host names
 		nats.IgnoreDiscoveredServers(), // the node allows connections only to the servers in the plan
 	}
-	if p.tls || secret.Certificates() {
+	protectsCredentials := secret.Credentials != "" && !p.plaintext && slices.ContainsFunc(p.servers, trust.NeedsTLS)
+	if p.tls || protectsCredentials || secret.Certificates() {
 		options = append(options, nats.Secure(secret.TLS))
 	}
 	c, err := connect(ctx, p, d, options)

@@ -19,7 +19,8 @@ const (
 type parsedEndpoint struct {
 	servers       []string // host:port
 	subject       string
-	tls           bool
+	tls           bool   // tls=true
+	plaintext     bool   // tls=false
 	onlyStream    string // the stream that a source reads; if empty, it reads all streams that listen on the subject
 	subjectMember []byte // the JSON name of the column that holds the subject, or nil
 }
@@ -50,6 +51,7 @@ func (p *parsedEndpoint) setOption(name, value string, sink bool) (err error) {
 		if p.tls, err = strconv.ParseBool(value); err != nil {
 			return connector.InvalidField(name, "use true or false", "%q is not a boolean", value)
 		}
+		p.plaintext = !p.tls
 	case name == optionStream && !sink:
 		if value == "" || strings.ContainsAny(value, ".*>/\\ {}") {
 			return connector.InvalidField(name, "use the name of a JetStream stream, without parameters", "invalid stream name %q", value)

@@ -30,7 +30,7 @@ func explain(err error, format string, args ...any) error {
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrPermissionViolation):
 		out.Hint, out.Permanent = `check the credentials, which come from @secret("PATH", as="auth")`, true
 	case errors.Is(err, nats.ErrSecureConnWanted):
-		out.Hint, out.Permanent = "the server does not support TLS; remove tls=true, and remove any certificates from the secret", true
+		out.Hint, out.Permanent = "enable TLS on the server, "+trust.OptOut("tls=false")+"; the secret must then have no certificates", true
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		out.Hint, out.Permanent = "check the subject, or create a stream that stores it; to read a mirror, name it with stream=", true
 	case errors.Is(err, jetstream.ErrJetStreamNotEnabled), errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount):

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/pipeline/connect/cdcrow"
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // Options of @source and @sink, in addition to those that all databases support.
@@ -82,8 +83,11 @@ func parseEndpoint(e connector.Endpoint) (parsedEndpoint, error) {
 	if err != nil {
 		return parsedEndpoint{}, err
 	}
-	o := e.Options
-	p := parsedEndpoint{Location: location, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), "prefer"), mode: o[optionMode], operation: o[optionOperation], timeRange: e.Range}
+	o, defaultMode := e.Options, "prefer"
+	if trust.NeedsTLS(location.Host) {
+		defaultMode = "verify-full"
+	}
+	p := parsedEndpoint{Location: location, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), defaultMode), mode: o[optionMode], operation: o[optionOperation], timeRange: e.Range}
 	p.declared, p.copied, p.textChecks = e.Usage.Declared, e.Usage.Copied, e.Usage.TextChecks
 	p.ownership, p.replaces = e.Ownership, e.Replaces
 	if o[optionKey] != "" {

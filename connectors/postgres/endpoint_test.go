@@ -30,7 +30,7 @@ func TestPlan(t *testing.T) {
 			nil,
 			connector.Facts{
 				Hosts: []string{"db.example.org:5432"}, Format: "csv", Alone: true, TimeRanges: true, Namespace: "postgres://db.example.org:5432", Name: "shop.sales.orders",
-				Options: options("table=sales.orders", "host=db.example.org", "port=5432", "database=shop", "sslmode=prefer"),
+				Options: options("table=sales.orders", "host=db.example.org", "port=5432", "database=shop", "sslmode=verify-full"),
 			},
 		},
 		"a query with settings from the environment": {

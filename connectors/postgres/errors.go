@@ -10,16 +10,20 @@ import (
 
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // explain prefixes err with the operation that failed, and adds a hint.
 func explain(err error, format string, args ...any) error {
-	return sqldb.Explain(err, fmt.Sprintf(format, args...), serverError)
+	return sqldb.Explain(err, fmt.Sprintf(format, args...), "sslmode=require", serverError)
 }
 
-// serverError converts an error response from PostgreSQL. It returns nil for any other error.
+// serverError converts an error response from PostgreSQL, or its refusal of TLS. It returns nil for any other error.
 func serverError(err error) *connector.Error {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok && strings.Contains(err.Error(), "server refused TLS connection") { // The driver has no type for this error.
+		return connector.Invalid("enable TLS on the server, "+trust.OptOut("sslmode=disable"), "the server does not support TLS")
+	}
 	if !ok {
 		return nil
 	}

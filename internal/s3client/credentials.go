@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // Values of credentials=.
@@ -77,7 +78,10 @@ func parseIdentity(ctx context.Context, options map[string]string, p *Server) (i
 	default:
 		return id, nil
 	}
-	return id, checkURL(optionCredentialsURL, id.url, "the address of the credentials")
+	if err := checkURL(optionCredentialsURL, id.url, "the address of the credentials"); err != nil || id.kind != webIdentity {
+		return id, err // The services of a container and of an instance are on the same machine.
+	}
+	return id, trust.CheckURL(id.url, options)
 }
 
 func checkURL(option, text, subject string) error {

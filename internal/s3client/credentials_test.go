@@ -249,6 +249,8 @@ func TestIdentityOptions(t *testing.T) {
 		{"credentials=web_identity role_arn=r audience=sts", token, ""},
 		{"credentials=web_identity role_arn=r audience=sts", "", "needs a token"},
 		{"requester_pays=yes", "", "not a boolean"},
+		{"credentials=web_identity role_arn=r credentials_url=http://sts.invalid", "", "would be sent to sts.invalid without TLS"},
+		{"credentials=web_identity role_arn=r credentials_url=http://sts.invalid allow_http=true", "", "needs a token"},
 		{"", token, "which nothing uses"},
 	} {
 		client, err := connect(t.Context(), optionsOf("endpoint=URL "+c.options, cloud.url), c.secret)

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // Options of @source and @sink.
@@ -32,7 +33,7 @@ const (
 )
 
 // OptionNames lists the options that ParseServer reads, for messages.
-const OptionNames = "endpoint, region, path_style, credentials, credentials_url, role_arn, audience, kms_key, requester_pays"
+const OptionNames = "endpoint, region, path_style, credentials, credentials_url, role_arn, audience, kms_key, requester_pays, allow_http"
 
 // IsOption reports whether ParseServer reads an option.
 func IsOption(name string) bool { return slices.Contains(strings.Split(OptionNames, ", "), name) }
@@ -44,6 +45,7 @@ type Server struct {
 	pathStyle          bool // the bucket is in the URL's path, not in the host name
 	identity           identity
 	requesterPays      bool
+	allowsHTTP         bool
 	encryption, kmsKey string // see Grant
 }
 
@@ -62,6 +64,9 @@ func ParseServer(ctx context.Context, options map[string]string, bucket string) 
 		return Server{}, err
 	}
 	if p.requesterPays, err = parseFlag(options, optionRequesterPays, false); err != nil {
+		return Server{}, err
+	}
+	if p.allowsHTTP, err = parseFlag(options, trust.OptionAllowHTTP, false); err != nil {
 		return Server{}, err
 	}
 	if p.identity, err = parseIdentity(ctx, options, &p); err != nil {
@@ -89,6 +94,9 @@ func (p *Server) Options() map[string]string {
 	}
 	if p.requesterPays {
 		options[optionRequesterPays] = "true"
+	}
+	if p.allowsHTTP {
+		options[trust.OptionAllowHTTP] = "true"
 	}
 	maps.DeleteFunc(options, func(_, value string) bool { return value == "" })
 	return options

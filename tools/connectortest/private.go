@@ -1,10 +1,12 @@
 package connectortest
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"strings"
@@ -46,7 +48,7 @@ func MutualTLS(t *testing.T, e connector.Endpoint, certificate, key string) {
 	list := func(files ...string) *wire.Failure {
 		t.Helper()
 		e.Auth = Secret(t, credentials, files...)
-		return listInSlice(t, e)
+		return listInSlice(t, e, "")
 	}
 	if f := list("ca", certificate, "certificate", certificate, "key", key); f != nil {
 		t.Errorf("listing with the CA and a client certificate failed: %+v", f)
@@ -60,8 +62,40 @@ func MutualTLS(t *testing.T, e connector.Endpoint, certificate, key string) {
 	}
 }
 
+// RemoteHost is a name that is not loopback. Only RefusesUnprotected can reach it.
+const RemoteHost = "server.invalid"
+
+// RefusesUnprotected checks that a connector does not log in to RemoteHost without verified TLS, and that its hint names optOut,
+// an option with which it does. server is the loopback address of a server that has no TLS, or an untrusted certificate.
+//
+// With the option, the listing must succeed, or else fail with an error that contains afterLogin.
+func RefusesUnprotected(t *testing.T, c connector.Connector, e connector.Endpoint, server, optOut, afterLogin string) {
+	t.Helper()
+	list := func() *wire.Failure {
+		t.Helper()
+		facts, err := c.Plan(e)
+		if err != nil {
+			t.Fatal(err)
+		}
+		planned := e
+		planned.Options = facts.Options
+		return listInSlice(t, planned, server)
+	}
+	if f := list(); f == nil || !f.Permanent || !strings.Contains(f.Hint, "set "+optOut+" ") {
+		t.Errorf("by default, the listing gives %+v; want a permanent failure whose hint names %s", f, optOut)
+	}
+	name, value, _ := strings.Cut(optOut, "=")
+	options := map[string]string{name: value}
+	maps.Copy(options, e.Options)
+	e.Options = options
+	if f := list(); (f == nil) != (afterLogin == "") || !strings.Contains(fmt.Sprint(f), afterLogin) {
+		t.Errorf("with %s, the listing gives %+v; want %q", optOut, f, afterLogin)
+	}
+}
+
 // listInSlice lists a source in a connector process. The test acts as the node and opens the connections for it.
-func listInSlice(t *testing.T, e connector.Endpoint) *wire.Failure {
+// Unless server is empty, all of them lead to that address.
+func listInSlice(t *testing.T, e connector.Endpoint, server string) *wire.Failure {
 	t.Helper()
 	nodeEnd, connectorEnd := socketPair(t)
 	var node sync.WaitGroup
@@ -72,7 +106,7 @@ func listInSlice(t *testing.T, e connector.Endpoint) *wire.Failure {
 				return // the connector has exited
 			}
 			node.Go(func() {
-				if err := proxyConnection(request, replyConn); err != nil {
+				if err := proxyConnection(request, replyConn, server); err != nil {
 					t.Logf("proxied connection failed: %v", err) // expected after a rejected handshake
 				}
 			})
@@ -90,13 +124,13 @@ func listInSlice(t *testing.T, e connector.Endpoint) *wire.Failure {
 }
 
 // proxyConnection opens the requested connection and copies bytes in both directions until one side closes.
-func proxyConnection(request []byte, client *net.UnixConn) error {
+func proxyConnection(request []byte, client *net.UnixConn, address string) error {
 	defer client.Close()
 	var wanted connector.Wanted
 	if err := json.Unmarshal(request, &wanted); err != nil {
 		return err
 	}
-	server, err := net.Dial("tcp", wanted.Address)
+	server, err := net.Dial("tcp", cmp.Or(address, wanted.Address))
 	if err != nil {
 		return err
 	}

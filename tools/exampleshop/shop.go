@@ -133,7 +133,8 @@ func (s *Shop) Offer(expose func(server string) (string, error)) (addresses, var
 		}
 		addresses = append(addresses, address)
 	}
-	return addresses, serverEnv(addresses[0], addresses[1], addresses[2]), nil
+	// The database's certificate is self-signed, and is not for the name that the other network uses.
+	return addresses, append(serverEnv(addresses[0], addresses[1], addresses[2]), "PGSSLMODE=require"), nil
 }
 
 func (s *Shop) address() string { return strings.TrimPrefix(s.store.Endpoint, "http://") }

@@ -1,4 +1,5 @@
-// Package trust parses the certificates in a connector's secret and provides hints for certificate errors.
+// Package trust parses the certificates in a connector's secret, decides where credentials need TLS, and provides hints for
+// certificate errors.
 //
 // It is a separate package because package connector is also linked into binaries that do not use TLS.
 package trust

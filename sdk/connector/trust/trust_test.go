@@ -45,3 +45,16 @@ func TestParseSecret(t *testing.T) {
 		})
 	}
 }
+
+func TestNeedsTLS(t *testing.T) {
+	for want, addresses := range map[bool]string{
+		false: "localhost LocalHost:5432 127.0.0.1 127.8.9.1:80 ::1 [::1]:80 ::ffff:127.0.0.1",
+		true:  "db db:5432 10.0.0.1 [fe80::1]:80 0.0.0.0 localhost.example.org 127.0.0.1.example.org:80",
+	} {
+		for address := range strings.FieldsSeq(addresses) {
+			if got := trust.NeedsTLS(address); got != want {
+				t.Errorf("NeedsTLS(%q) = %t", address, got)
+			}
+		}
+	}
+}

@@ -21,13 +21,13 @@ import (
 const distinctPipeline = `@checkpoint(every=1s) @requires(cpu=0.5, memory=1Gi)
 Scenario: Recovery
 
-@source("nats://%[1]s/in", name=in, follow=true, on_error=fail) @secret("nats", as="auth") @contract("row.odcs.yaml")
+@source("nats://%[1]s/in", tls=false, name=in, follow=true, on_error=fail) @secret("nats", as="auth") @contract("row.odcs.yaml")
 
 @step("distinct", key=[key], within=24h)
 
 @step("filter", where="wanted")
 
-@sink("nats://%[1]s/out", name=out, on_error=fail) @secret("nats", as="auth")
+@sink("nats://%[1]s/out", tls=false, name=out, on_error=fail) @secret("nats", as="auth")
 `
 
 const distinctContract = `{apiVersion: v3.1.0, kind: DataContract, id: row, version: 1.0.0, status: active, schema: [{name: row,

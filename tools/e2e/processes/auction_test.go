@@ -119,12 +119,12 @@ func (a *auction) pipeline(parallelism int, replacements ...string) string {
 	return a.write("busy.dsl", strings.NewReplacer(replacements...).Replace(fmt.Sprintf(`@checkpoint(every=200ms)
 Scenario: Busy lots
 
-@source("nats://%s/bids", name="bids", follow=true) @secret("bids/reader", as="auth") @contract("bid.odcs.yaml")
+@source("nats://%s/bids", tls=false, name="bids", follow=true) @secret("bids/reader", as="auth") @contract("bid.odcs.yaml")
 
 @step("aggregate", key=[lot], n="count()", total="sum(price)", name="counts") @parallel(%d)
 @window(tumbling=10s, time=at, lateness=5s)
 
-@sink("postgres://%s/postgres", table=busy, name="busy") @secret("warehouse/writer", as="auth")
+@sink("postgres://%s/postgres", sslmode=require, table=busy, name="busy") @secret("warehouse/writer", as="auth")
 
 @sink("file://copy.csv", from=counts, name="copy")
 

@@ -133,7 +133,7 @@ func TestLakeToWarehouse(t *testing.T) {
 
 @step("filter", where="amount > 50")
 
-@sink("postgres://`+warehouse.address+`/postgres", table=large, name="large") @secret("warehouse/writer", as="auth")
+@sink("postgres://`+warehouse.address+`/postgres", sslmode=require, table=large, name="large") @secret("warehouse/writer", as="auth")
 
 @dlq("file://bad.jsonl")
 `)

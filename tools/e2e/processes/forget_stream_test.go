@@ -28,14 +28,14 @@ const (
 	biddersPipeline = `@checkpoint(every=200ms)
 Scenario: Bidders
 
-@source("nats://%s/bids", name="bids", follow=true) @secret("bids/reader", as="auth") @contract("bid.odcs.yaml")
+@source("nats://%s/bids", tls=false, name="bids", follow=true) @secret("bids/reader", as="auth") @contract("bid.odcs.yaml")
 
 @step("aggregate", key=[who], total="sum(price)", name="counts") @parallel(%d)
 @window(tumbling=1h, time=at)
 
 @sink("file://totals.csv", name="totals")
 
-@sink("postgres://%s/postgres", from=bids, table=seen, name="seen") @secret("warehouse/writer", as="auth")
+@sink("postgres://%s/postgres", sslmode=require, from=bids, table=seen, name="seen") @secret("warehouse/writer", as="auth")
 
 @sink("file://copy.csv", from=bids, name="copy")
 

@@ -50,7 +50,7 @@ func TestLakeFromACluster(t *testing.T) {
 	l := newEventLake(ctx, t)
 	sts := l.startSTS(ctx, "herd/sales/pipeline/identity/connectors")
 	l.c.CLI.Env = append(l.c.CLI.Env, "AWS_WEB_IDENTITY_TOKEN_FILE="+l.write("token", localToken))
-	access := fmt.Sprintf(`endpoint=%q, credentials=web_identity, credentials_url="http://%s", role_arn=r, audience=%[2]q, on_error=fail)`, l.endpoint, sts)
+	access := fmt.Sprintf(`endpoint=%q, credentials=web_identity, credentials_url="http://%s", allow_http=true, role_arn=r, audience=%[2]q, on_error=fail)`, l.endpoint, sts)
 	file := l.write("identity.dsl", `@affinity(label="worker=true")
 Feature: Identity
 

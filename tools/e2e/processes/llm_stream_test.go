@@ -33,7 +33,7 @@ func TestStreamingLLMStep(t *testing.T) {
 		return a.write("topics.dsl", fmt.Sprintf(`@checkpoint(every=100ms)
 Scenario: Topics
 
-@source("nats://%s/bids", name="bids", follow=true) @secret("bids/reader", as="auth") @contract("bid.odcs.yaml")
+@source("nats://%s/bids", tls=false, name="bids", follow=true) @secret("bids/reader", as="auth") @contract("bid.odcs.yaml")
 
 @llm("local:small", prompt="prompt.md", input=[lot, price, at], output="topic.odcs.yaml", key=[lot, at], budget="%d tokens", per=3650d)
 

@@ -135,7 +135,7 @@ Scenario: Fees
 
 @source("file://sellers.jsonl", name="sellers") @parallel(32)
 
-@source("nats://%s/bids", name="bids", follow=true) @secret("bids/reader", as="auth") @contract("bid.odcs.yaml")
+@source("nats://%s/bids", tls=false, name="bids", follow=true) @secret("bids/reader", as="auth") @contract("bid.odcs.yaml")
 
 @step("join", from="bids", with="lots", on="lot=id", name="sold") @parallel(32)
 
@@ -143,7 +143,7 @@ Scenario: Fees
 
 @step("select", fields=[lot, fee])
 
-@sink("postgres://%s/postgres", table=fees, name="fees") @secret("warehouse/writer", as="auth")
+@sink("postgres://%s/postgres", sslmode=require, table=fees, name="fees") @secret("warehouse/writer", as="auth")
 
 @dlq("file://bad.jsonl")
 `, a.brokerAddr, a.dbAddr)))

@@ -20,7 +20,7 @@ func TestSinksShareATransaction(t *testing.T) {
 	a.sql(`CREATE TABLE twin (LIKE busy, PRIMARY KEY (lot, window_start));
 		ALTER TABLE busy ADD PRIMARY KEY (lot, window_start), ADD FOREIGN KEY (lot, window_start) REFERENCES twin;
 		ALTER TABLE twin ADD FOREIGN KEY (lot, window_start) REFERENCES busy`, nil)
-	twin := fmt.Sprintf(`@sink("postgres://%s/postgres", table=twin, from=counts, name="twin", on_error=fail) @secret("warehouse/writer", as="auth")`, a.dbAddr)
+	twin := fmt.Sprintf(`@sink("postgres://%s/postgres", sslmode=require, table=twin, from=counts, name="twin", on_error=fail) @secret("warehouse/writer", as="auth")`, a.dbAddr)
 	a.sendBids(500)
 	a.start(a.pipeline(2, "@dlq", twin+"\n\n@dlq"))
 	run := a.waitCaughtUp()

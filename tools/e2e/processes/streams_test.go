@@ -344,13 +344,13 @@ func TestStreamDropsItsSlots(t *testing.T) {
 		return a.write("copy.dsl", fmt.Sprintf(`@checkpoint(every=200ms)
 Scenario: Copy
 
-@source(%[1]q, table=t, name=t, follow=true) %[2]s
+@source(%[1]q, sslmode=require, table=t, name=t, follow=true) %[2]s
 
-@sink(%[1]q, table=c, mode=upsert, key=id, operation=op, name=c) %[2]s
+@sink(%[1]q, sslmode=require, table=c, mode=upsert, key=id, operation=op, name=c) %[2]s
 
 @step("aggregate", key=[op], %[3]s, ttl=forever, name=changes)
 
-@sink(%[1]q, table=totals, mode=upsert, key=op, name=totals, on_error=fail) %[2]s
+@sink(%[1]q, sslmode=require, table=totals, mode=upsert, key=op, name=totals, on_error=fail) %[2]s
 `, "postgres://"+a.dbAddr+"/postgres", `@secret("warehouse/writer", as="auth")`, calls))
 	}
 	waitForTrue := func(query string) {

@@ -53,7 +53,7 @@ func TestRunTrace(t *testing.T) {
 
 @step("filter", where="id > 2")
 
-@sink("postgres://`+warehouse.address+`/postgres", table=large, name="large") @secret("writer", as="auth")
+@sink("postgres://`+warehouse.address+`/postgres", sslmode=require, table=large, name="large") @secret("writer", as="auth")
 
 @dlq("file://bad.jsonl")
 `)

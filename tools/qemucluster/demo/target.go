@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -148,6 +149,17 @@ func (c *cluster) prepare(ctx context.Context, a Access) error {
 		err = errors.Join(err, c.RunCommand(ctx, a.Secrets[path], "secret", "put", "--herd", c.Command, path))
 	}
 	return errors.Join(err, c.webUI.start(ctx, c.Session, "ui"))
+}
+
+var (
+	postgresURI = regexp.MustCompile(`"postgres://[^"]*"`)
+	natsURI     = regexp.MustCompile(`"nats://[^"]*"`)
+)
+
+// Rewrite also turns off the verification of the servers, which are no longer on loopback and have no trusted certificates.
+func (c *cluster) Rewrite(pipeline string) string {
+	pipeline = postgresURI.ReplaceAllString(c.addresses.Rewrite(pipeline), "$0, sslmode=require")
+	return natsURI.ReplaceAllString(pipeline, "$0, tls=false")
 }
 
 func (c *cluster) submit(ctx context.Context, args ...string) error {
