@@ -206,6 +206,7 @@ func (a *Agent) start(t *attempt, assignment *apiv1.SliceAssignment, phase strin
 		return err
 	}
 	t.herd, t.gpus = assignment.Herd, assignment.Gpus
+	t.hasSecrets = len(assignment.Secrets) > 0
 	if workload.SharesTasks(assignment) && assignment.HoldsParts {
 		t.streamable = assignment.Outputs
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/node/fence"
+	"github.com/runink/runink/internal/redact"
 	"github.com/runink/runink/internal/retry"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/slice/keeper"
@@ -64,6 +65,10 @@ type attempt struct {
 
 	logs  *telemetry.SliceLog
 	times attemptTimes
+
+	hasSecrets bool
+	secretsMu  sync.Mutex
+	secrets    *redact.Secrets // see deliveredSecrets
 
 	peersMu sync.Mutex // keeps the network policy in step with rec.Peers; acquired before mu
 
@@ -264,8 +269,7 @@ func (t *attempt) supervise(ctx context.Context, att *keeper.Attachment) (*keepe
 	var wg sync.WaitGroup
 	logErr := make(chan error, 2)
 	for name, pipe := range map[string]*os.File{"stdout": att.Stdout, "stderr": att.Stderr} {
-		await := func() error { return t.a.cfg.Machine.AwaitInput(ctx, t.id, pipe) }
-		wg.Go(func() { logErr <- t.killOnError(ctx, t.logs.Capture(ctx, name, pipe, await)) })
+		wg.Go(func() { logErr <- t.killOnError(ctx, t.captureLog(ctx, name, pipe)) })
 	}
 	defer t.followIdleCPU(ctx)()
 	defer t.serveDirect(ctx, att.PidFD)()
@@ -289,6 +293,14 @@ func (t *attempt) supervise(ctx context.Context, att *keeper.Attachment) (*keepe
 		return nil, err
 	}
 	return exit, serveErr
+}
+
+func (t *attempt) captureLog(ctx context.Context, stream string, pipe *os.File) error {
+	await := func() error { return t.a.cfg.Machine.AwaitInput(ctx, t.id, pipe) }
+	if !t.hasSecrets {
+		return t.logs.Capture(ctx, stream, pipe, await)
+	}
+	return t.logs.CaptureRedacted(ctx, stream, pipe, await, func() *redact.Secrets { return t.deliveredSecrets(ctx) })
 }
 
 // killOnError kills the slice if err shows that its channel or log could not be served, for example because the disk
@@ -366,6 +378,9 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, onMessage func(*
 			// Slices are untrusted, so a malformed packet kills only this slice.
 			t.log.Warn("slice sent a malformed message", "err", err)
 			return t.a.cfg.Keeper.Kill(ctx, t.id, "malformed message on the slice channel")
+		}
+		if t.removeSecrets(ctx, &up); ctx.Err() != nil {
+			return ctx.Err() // The slice sends the message to the next agent.
 		}
 		if err := t.recordMessage(&up); err != nil {
 			return err

@@ -87,6 +87,7 @@ func (t pipelineSlice) requestGrant(ctx context.Context, assignment *apiv1.Slice
 	if err := deliverSecrets(assignment.Secrets, resp.Secrets, spec, ls); err != nil {
 		return err
 	}
+	t.HideSecrets(resp.Secrets)
 	spec.MaskKey = resp.MaskKey
 	if !remote {
 		return nil

@@ -40,6 +40,8 @@ type Attempt interface {
 	MarkFetched()
 	// MarkLaunched records, for the run's trace, that the slice has started.
 	MarkLaunched()
+	// HideSecrets removes the values from the slice's logs and messages. Call it before StartSlice.
+	HideSecrets(values map[string][]byte)
 	// RetryWhilePlaced retries a call that the leader allows only for attempts placed on this node.
 	RetryWhilePlaced(ctx context.Context, op string, call func(context.Context) error) error
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/node/nodecfg"
+	"github.com/runink/runink/internal/redact"
 	"github.com/runink/runink/tools/e2e/attempts"
 	"github.com/runink/runink/tools/testcluster/vm"
 	"github.com/runink/runink/tools/wait"
@@ -346,9 +347,9 @@ func TestSandboxEscapesAreBlocked(t *testing.T) {
 		if r := got[allowed]; !r.OK {
 			t.Errorf("%s: control attempt %s failed: %+v", slice, allowed, r)
 		}
-		// The slice whose step declares the secret gets its own herd's value. The other slices get nothing.
+		// The slice whose step declares the secret gets its own herd's value, which its log therefore hides. The other slices get nothing.
 		switch r := got["read="+secretPath]; {
-		case slice == "there" && (!r.OK || r.Got != secretValue("attackers", "file")):
+		case slice == "there" && (!r.OK || r.Got != redact.Placeholder):
 			t.Errorf("control: slice %s cannot read its secret: %+v", slice, r)
 		case slice != "there" && r.OK:
 			t.Errorf("slice %s read another slice's secret: %+v", slice, r)
