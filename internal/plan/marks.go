@@ -98,7 +98,7 @@ func (p *Plan) schemaCopies() map[string][]string {
 
 // derivedColumns returns, for each column, the output columns of steps that inherit its mark.
 func (p *Plan) derivedColumns() map[schemaColumn][]schemaColumn {
-	derived := map[schemaColumn][]schemaColumn{}
+	derived, joins := map[schemaColumn][]schemaColumn{}, p.joinEqualities()
 	for _, c := range p.Columns {
 		b := p.Find(c.Block)
 		if b == nil || b.Step == nil || b.Step.IsCount(c.Field) {
@@ -111,7 +111,11 @@ func (p *Plan) derivedColumns() map[schemaColumn][]schemaColumn {
 			}
 			continue
 		}
-		for _, ref := range c.From {
+		origins := c.From
+		if join, ok := joins[b.Name]; ok {
+			origins = slices.Concat(origins, join.KeysRevealedBy(origins))
+		}
+		for _, ref := range origins {
 			if from := p.Find(ref.Block); from != nil {
 				inherit(schemaColumn{from.Out, ref.Field})
 			}

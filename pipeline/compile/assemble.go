@@ -76,9 +76,7 @@ func (s *scenario) computeLineage() {
 		for _, f := range b.OutSchema.Fields {
 			refs, known := b.FromFields[f.Name]
 			c := plan.ColumnLineage{Block: b.Name, Field: f.Name, Unknown: !known, NotPII: !known && b.Binding != nil && slices.Contains(b.OutSchema.NotPII, f.Name)}
-			for _, r := range refs {
-				c.From = append(c.From, plan.ColumnRef{Block: r.Block, Field: r.Field})
-			}
+			c.From = columnRefs(refs)
 			s.columns = append(s.columns, c)
 		}
 	}

@@ -61,6 +61,7 @@ func (s *scenario) propagatePII(b *graph.Block) {
 	if name != b.Name {
 		name += "@" + b.Name
 	}
+	equalities := s.equalitiesOf(b)
 	b.OutSchema = withInheritedPII(b.OutSchema, name, func(field string) []*plan.Field {
 		refs, known := b.FromFields[field]
 		switch {
@@ -72,7 +73,8 @@ func (s *scenario) propagatePII(b *graph.Block) {
 			return nil
 		}
 		var out []*plan.Field
-		for _, r := range refs {
+		origins := columnRefs(refs)
+		for _, r := range append(origins, equalities.KeysRevealedBy(origins)...) {
 			if sc := s.ByName[r.Block].OutSchema; sc != nil {
 				out = append(out, sc.Field(r.Field))
 			}
@@ -82,6 +84,26 @@ func (s *scenario) propagatePII(b *graph.Block) {
 	if b.Contract != "" {
 		b.Contract = b.OutSchema.Name
 	}
+}
+
+func (s *scenario) equalitiesOf(b *graph.Block) plan.Equalities {
+	e := plan.Equalities{Step: b.Step}
+	if b.Right == nil {
+		return e
+	}
+	for _, in := range b.Inputs {
+		e.Inputs[0] = append(e.Inputs[0], in.Block.Name)
+	}
+	e.Inputs[1] = []string{b.Right.Block.Name}
+	e.Parents = func(c plan.ColumnRef) []plan.ColumnRef { return columnRefs(s.ByName[c.Block].FromFields[c.Field]) }
+	return e
+}
+
+func columnRefs(refs []graph.Ref) (columns []plan.ColumnRef) {
+	for _, r := range refs {
+		columns = append(columns, plan.ColumnRef{Block: r.Block, Field: r.Field})
+	}
+	return columns
 }
 
 // warnOfUnknownOrigin warns about columns that may contain personal data because their origin is unknown. These
