@@ -19,7 +19,6 @@ import (
 	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/retry"
-	"github.com/runink/runink/pipeline/bundle"
 	"github.com/runink/runink/pipeline/engine/files"
 )
 
@@ -173,7 +172,7 @@ func noteMasks(c command) func(columns []string) {
 func fetchOutput(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v1.RunOutput, onMasked func([]string), w io.Writer) error {
 	var csv *csvMerger
 	if len(out.Parts) > 1 {
-		sink, err := sinkBlock(ctx, api, run, out.Block)
+		sink, err := sinkBlock(run, out.Block)
 		if err != nil {
 			return err
 		}
@@ -198,7 +197,7 @@ func fetchOutput(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v
 
 // fetchForSpreadsheet is like fetchOutput but escapes cells that a spreadsheet would evaluate as formulas.
 func fetchForSpreadsheet(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v1.RunOutput, onMasked func([]string), w io.Writer) error {
-	sink, err := sinkBlock(ctx, api, run, out.Block)
+	sink, err := sinkBlock(run, out.Block)
 	if err != nil {
 		return err
 	}
@@ -213,24 +212,16 @@ func fetchForSpreadsheet(ctx context.Context, api *apiclient.Client, run *v1.Run
 	return s.Close()
 }
 
-// sinkBlock returns a sink's block from the run's plan. The file name is not enough to determine the format, because
+// sinkBlock returns how a sink has written its files. The file name is not enough to determine the format, because
 // format= and delimiter= override it.
-func sinkBlock(ctx context.Context, api *apiclient.Client, run *v1.Run, sink string) (*plan.Block, error) {
-	var runBundle *bundle.Bundle
-	err := readFetched(func(w io.Writer) error { return fetchBlob(ctx, api, run.Id, run.BundleDigest, w) },
-		func(r io.Reader) (err error) {
-			runBundle, err = bundle.Read(r)
-			return err
-		})
-	if err != nil {
-		return nil, errs.Wrap("read the plan of run "+run.Id, err)
-	}
-	for i := range runBundle.Plan.Blocks {
-		if b := &runBundle.Plan.Blocks[i]; b.Name == sink {
-			return b, nil
+func sinkBlock(run *v1.Run, sink string) (*plan.Block, error) {
+	for _, b := range run.Blocks {
+		if b.Name == sink {
+			return &plan.Block{Name: sink, Format: b.Format, ReadOptions: &plan.ReadOptions{Delimiter: b.Delimiter, Compression: b.Compression}}, nil
 		}
 	}
-	return nil, errs.E(errs.Corrupt, "get artifact", "the plan of run %s has no sink %q", run.Id, sink)
+	return nil, errs.E(errs.Unavailable, "get artifact", "the format of %s/%s is unknown, because the run's bundle is unavailable", run.Id, sink).
+		WithHint("try again when all control nodes are running")
 }
 
 // readFetched pipes the output of fetch into read. If read returns early, the download is aborted.

@@ -11,8 +11,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/bundle"
 )
 
 func TestCSVMergerKeepsOneHeader(t *testing.T) {
@@ -89,49 +87,30 @@ func TestFetchOutputWithTwoParts(t *testing.T) {
 		{"jsonl with another extension", "file://o.csv", "jsonl", []string{"{\"a\":1}\n", "{\"a\":1}\n"}, "{\"a\":1}\n{\"a\":1}\n", nil},
 		{"different headers", "file://o.csv", "csv", []string{"a,b\n1,2\n", "a,c\n3,4\n"}, "a,b\n1,2\n", errs.Corrupt},
 	} {
-		var bundleData, b bytes.Buffer
-		if _, err := bundle.Write(&bundleData, &bundle.Contents{Plan: planWithSink(tc.uri, tc.format)}); err != nil {
-			t.Fatal(err)
-		}
+		var b bytes.Buffer
 		out := &v1.RunOutput{Block: "s", Uri: tc.uri}
 		for _, p := range tc.parts {
 			out.Parts = append(out.Parts, &v1.OutputPart{Digest: store([]byte(p)), Bytes: int64(len(p))})
 		}
-		err := fetchOutput(t.Context(), api, &v1.Run{BundleDigest: store(bundleData.Bytes())}, out, nil, &b)
+		err := fetchOutput(t.Context(), api, runWithSink(tc.format), out, nil, &b)
 		if !errors.Is(err, tc.kind) || b.String() != tc.want {
 			t.Errorf("%s: fetchOutput = %q, %v; want %q, %v", tc.name, b.String(), err, tc.want, tc.kind)
 		}
 	}
 
-	var bundleData, b bytes.Buffer
-	if _, err := bundle.Write(&bundleData, &bundle.Contents{Plan: planWithSink("file://o.csv", "csv")}); err != nil {
-		t.Fatal(err)
-	}
-	run := &v1.Run{BundleDigest: store(bundleData.Bytes())}
+	var b bytes.Buffer
+	run := runWithSink("csv")
 	out := &v1.RunOutput{Block: "s", Uri: "file://o.csv", Parts: []*v1.OutputPart{{Digest: store([]byte("a,b\n=1+1,-2\n"))}, {Digest: store([]byte("a,b\nx,@y\n"))}}}
 	if err := fetchForSpreadsheet(t.Context(), api, run, out, nil, &b); err != nil || b.String() != "a,b\n'=1+1,-2\nx,'@y\n" {
 		t.Errorf("fetchForSpreadsheet = %q, %v; want the formula cells escaped", b.String(), err)
 	}
-	bundleData.Reset()
-	if _, err := bundle.Write(&bundleData, &bundle.Contents{Plan: planWithSink("file://o.csv", "jsonl")}); err != nil {
-		t.Fatal(err)
-	}
-	run.BundleDigest = store(bundleData.Bytes())
+	run = runWithSink("jsonl")
 	if err := fetchForSpreadsheet(t.Context(), api, run, out, nil, &b); !errors.Is(err, errs.Invalid) || errs.HintOf(err) == "" {
 		t.Errorf("fetchForSpreadsheet of JSON output = %v, want Invalid with a hint", err)
 	}
 }
 
-// planWithSink returns a plan that has a sink named "s".
-func planWithSink(uri, format string) *plan.Plan {
-	return &plan.Plan{
-		Version: 4, Name: "p", Source: "p.dsl", Schemas: map[string]plan.Schema{"row": {Name: "row"}},
-		Blocks: []plan.Block{
-			{Name: "in", Kind: plan.KindSource, URI: "file://in.csv", Format: "csv", Out: "row"},
-			{Name: "s", Kind: plan.KindSink, URI: uri, Format: format, In: []string{"row"}},
-		},
-		Edges:   []plan.Edge{{From: "in", To: "s", Schema: "row"}},
-		Slices:  []plan.Slice{{Name: "all", Blocks: []string{"in", "s"}}},
-		Regions: []plan.Region{{Slices: []string{"all"}}},
-	}
+// runWithSink returns a run that has a sink named "s".
+func runWithSink(format string) *v1.Run {
+	return &v1.Run{Blocks: []*v1.RunBlock{{Name: "s", Kind: "sink", Format: format}}}
 }

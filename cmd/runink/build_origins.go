@@ -20,7 +20,7 @@ import (
 // applies their PII marks. secrets holds the values of --secret.
 //
 // A source with a contract must build without its server. Therefore a failure is only a warning, and that server is
-// asked only if this machine has the source's secret.
+// asked only if this machine has the source's secret. The cluster treats the columns of an untraced source as unresolved.
 func recordOrigins(ctx context.Context, stderr io.Writer, p *plan.Plan, secrets map[string][]byte) {
 	timeouts := map[string]error{} // by server, so that a silent server delays the build only once
 	for i := range p.Blocks {
@@ -41,7 +41,7 @@ func recordOrigins(ctx context.Context, stderr io.Writer, p *plan.Plan, secrets 
 			timeouts[b.Connector.Namespace] = err
 		}
 		if err != nil && ctx.Err() == nil {
-			fmt.Fprintf(stderr, "warning: PII marks do not reach source %s through views or partitions, because its server could not be inspected: %s\n",
+			fmt.Fprintf(stderr, "warning: if its database has PII marks, viewers will see no column of source %s, because its server could not be inspected: %s\n",
 				b.Name, sanitize(err.Error()))
 		}
 	}
@@ -65,7 +65,7 @@ func traceSource(ctx context.Context, stderr io.Writer, p *plan.Plan, b *plan.Bl
 	if err := errors.Join(err, usageErr, c.Close()); err != nil {
 		return err
 	}
-	usage.Origins = dataset.TraceOrigins(relations)
+	usage.Origins, usage.IsTraced = dataset.TraceOrigins(relations), true
 	b.Connector.Options, err = usage.Into(e.Options)
 	return err
 }

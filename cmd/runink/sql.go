@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicesx"
+	"github.com/runink/runink/pipeline/bundle"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine/files"
 	"github.com/runink/runink/pipeline/infer"
@@ -52,6 +53,11 @@ func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
 	if err != nil || sink.Connector != nil || sink.ManagedTable() != "" {
 		return err
 	}
+	if q.WantsMarks {
+		if q.Marked, err = planOfRun(ctx, api, run); err != nil {
+			return err
+		}
+	}
 	out, err := outputOf(run, sink.Name)
 	if err != nil {
 		return err
@@ -80,6 +86,20 @@ func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
 		return fetchFiles(&clusterCmd{Command: c, Client: api}, run, out, root.Dir)
 	}
 	return fetchTo(c, paths[sink.Name], fetch)
+}
+
+// planOfRun returns the plan that the cluster has run, which has the marks of its catalog.
+func planOfRun(ctx context.Context, api *apiclient.Client, run *v1.Run) (*plan.Plan, error) {
+	var marked *bundle.Bundle
+	err := readFetched(func(w io.Writer) error { return fetchBlob(ctx, api, run.Id, run.BundleDigest, w) },
+		func(r io.Reader) (err error) {
+			marked, err = bundle.Read(r)
+			return err
+		})
+	if err != nil {
+		return nil, errs.Wrap("read the plan of run "+run.Id, err)
+	}
+	return marked.Plan, nil
 }
 
 // submitQuery returns the run once it has succeeded. An interrupt cancels the run.

@@ -9,6 +9,7 @@
 //     caller's identity, and an identity in metadata is trusted only when it comes from a control node.
 //   - The caller's role may call the RPC (service.Policy), and a herd's API key is confined to that herd.
 //   - The request satisfies its constraints. Only then does a handler see it.
+//   - What a viewer receives has passed package viewerfilter.
 //   - An RPC that arrives over HTTP (package rest) passes the same checks, under the HTTP caller's identity.
 //   - A panic fails only the RPC that caused it. Every error carries a kind, a field and a hint.
 //

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/apiserver/viewerfilter"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/service"
@@ -41,6 +42,7 @@ type router struct {
 	barn     *barn.Barn
 	peers    *replica.Peers
 	keys     *replica.Keyring
+	viewers  *viewerfilter.Filter
 	log      *slog.Logger
 
 	checkMigrated  func(context.Context) error
@@ -105,7 +107,14 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 		ctx = barn.Essential(ctx)
 	}
 	r.setHeader(ctx, r.controlNodes(p))
-	return handle(ctx, req)
+	call, err := r.viewers.Begin(ctx, msg)
+	if err != nil {
+		return nil, err
+	}
+	if resp, err = handle(ctx, req); err != nil {
+		return nil, call.Error(err)
+	}
+	return call.Response(ctx, resp)
 }
 
 // ruleOf returns the rule of a method that this replica serves now.
@@ -197,7 +206,8 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	if p.IsNode() { // A node's streams carry heartbeats or data, so they are never idle for long.
 		return handle(srv, stream)
 	}
-	return stream.whileAuthorized(func() error { return handle(srv, stream) })
+	err = stream.whileAuthorized(func() error { return handle(srv, stream) })
+	return stream.call.Error(err)
 }
 
 // idleCheckInterval is how long a stream without messages can outlast its caller's access.
@@ -233,6 +243,7 @@ type serverStream struct {
 	r    *router
 	rule service.Rule
 	p    service.Caller
+	call *viewerfilter.Call // set by the request; viewers cannot call the methods that take several
 
 	hadRecord      bool          // see authenticator.revalidate
 	singleRequest  bool          // the client sends only one message
@@ -260,7 +271,11 @@ func (s *serverStream) RecvMsg(m any) error {
 		return err
 	}
 	s.ctx = service.WithCaller(s.ctx, p) // handlers read the caller after receiving the first message
-	return s.r.check(msg)
+	if err := s.r.check(msg); err != nil || !s.singleRequest {
+		return err
+	}
+	s.call, err = s.r.viewers.Begin(s.ctx, msg)
+	return err
 }
 
 // revalidate checks that the caller is still admitted. It rereads a node's record only if the state has changed.
@@ -281,6 +296,12 @@ func (s *serverStream) revalidate() error {
 func (s *serverStream) SendMsg(m any) error {
 	if err := s.revalidate(); err != nil {
 		return err
+	}
+	if s.call != nil {
+		var err error
+		if m, err = s.call.Response(s.ctx, m); err != nil {
+			return err
+		}
 	}
 	return s.ServerStream.SendMsg(m)
 }

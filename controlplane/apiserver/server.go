@@ -19,6 +19,7 @@ import (
 
 	"github.com/runink/runink/controlplane/address"
 	"github.com/runink/runink/controlplane/apiserver/rest"
+	"github.com/runink/runink/controlplane/apiserver/viewerfilter"
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
@@ -229,8 +230,9 @@ type server struct {
 	stop        context.CancelCauseFunc
 	peers       atomic.Pointer[replica.Peers] // nil while Barn is opening
 
-	host *service.Host
-	runs *runs.Manager
+	host    *service.Host
+	runs    *runs.Manager
+	viewers *viewerfilter.Filter
 	// leaderLoops are the loops that run only on the leader, keyed by the name used in log messages.
 	leaderLoops map[string]func(context.Context) error
 	auth        *authenticator
@@ -382,6 +384,10 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 	if err := s.openStores(); err != nil {
 		return err
 	}
+	if r.viewers, err = viewerfilter.New(s.host, s.runs); err != nil {
+		return err
+	}
+	s.viewers = r.viewers
 	s.register(r.registrar)
 	st := newStage(&tls.Config{
 		MinVersion: tls.VersionTLS13, ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,

@@ -26,7 +26,7 @@ func (s *server) webUI(ctx context.Context, memory memoryListener) http.Handler 
 		var pages *ui.Pages
 		if pages, err = ui.New(ui.Options{
 			API: uiConn{cc, s}, Call: l.Call, Write: l.Write, Log: s.log, OnAuthenticated: markAuthenticated,
-			Address: s.outsideAddress, FirstRows: s.firstRows(), Plan: s.runs.Plan, RecentHealth: s.host.Health.Recent,
+			Address: s.outsideAddress, FirstRows: s.firstRows(), Plan: s.viewers.Plan, RecentHealth: s.host.Health.Recent,
 		}); err == nil {
 			return pages
 		}

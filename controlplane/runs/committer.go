@@ -138,7 +138,7 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 		m.catalog.CatchUp(ctx)
 	}
 	if slices.ContainsFunc(spec.Sinks, func(s model.Sink) bool { return strings.HasPrefix(s.URI, plan.TableScheme) }) {
-		p, err := m.planOf(ctx, v, spec)
+		p, err := m.planOfRows(ctx, v, spec)
 		if err != nil {
 			return errs.Wrap(op, err)
 		}

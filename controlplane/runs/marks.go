@@ -6,6 +6,8 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/data/dataset"
+	"github.com/runink/runink/internal/mapsx"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -19,6 +21,9 @@ type Catalog interface {
 	Marks(r barn.Reader, s *model.Spec, p *plan.Plan) (plan.Marks, error)
 	// SinkMarks is like Marks for the datasets that a run has written.
 	SinkMarks(r barn.Reader, s *model.Spec, p *plan.Plan) (plan.Marks, error)
+	// UnresolvedMarks is like Marks for the columns of unknown origin in a database that has marks. They are only suspected,
+	// so they apply to viewers and not to the run.
+	UnresolvedMarks(r barn.Reader, s *model.Spec, p *plan.Plan) (plan.Marks, error)
 	// CatchUp ingests the runs that have just finished, if it can. CatchUpFor skips that if the bundle is that of the
 	// pipeline's last run, because it costs a Raft entry.
 	CatchUp(ctx context.Context)
@@ -33,7 +38,14 @@ type Catalog interface {
 func (m *Manager) UseCatalog(c Catalog) { m.catalog = c }
 
 // runPlan is the plan of a bundle, without and with the catalog's marks. The pointers are equal if it lacks none.
-type runPlan struct{ built, marked *plan.Plan }
+type runPlan struct {
+	built, marked *plan.Plan
+	usesMarks     bool // one of its datasets has marks, perhaps on columns that the plan lacks
+}
+
+func (p runPlan) with(marks plan.Marks) runPlan {
+	return runPlan{p.built, p.marked.WithMarks(marks), p.usesMarks || len(marks) > 0}
+}
 
 // MarkedPlan returns the plan of a run with the catalog's current marks. The caller must not modify it.
 func (m *Manager) MarkedPlan(ctx context.Context, r barn.Reader, s *model.Spec) (*plan.Plan, error) {
@@ -41,10 +53,10 @@ func (m *Manager) MarkedPlan(ctx context.Context, r barn.Reader, s *model.Spec) 
 	return p.marked, err
 }
 
-// planOfOutputs is like planOf, but also has the marks of the datasets that the run has written. A run that appends to a marked
+// planOfOutputs is like planOfRows, but also has the marks of the datasets that the run has written. A run that appends to a marked
 // table need not know the marks, and its outputs hold the same rows.
 func (m *Manager) planOfOutputs(ctx context.Context, r barn.Reader, s *model.Spec) (runPlan, error) {
-	p, err := m.planOf(ctx, r, s)
+	p, err := m.planOfRows(ctx, r, s)
 	if err != nil || m.catalog == nil {
 		return p, err
 	}
@@ -52,26 +64,51 @@ func (m *Manager) planOfOutputs(ctx context.Context, r barn.Reader, s *model.Spe
 	if err == nil {
 		err = addTableMarks(r, s, p.built, plan.KindSink, marks)
 	}
-	return runPlan{p.built, p.marked.WithMarks(marks)}, err
+	return p.with(marks), err
+}
+
+// planOfRows is like planOf, but also marks the unresolved columns.
+func (m *Manager) planOfRows(ctx context.Context, r barn.Reader, s *model.Spec) (runPlan, error) {
+	p, err := m.planOf(ctx, r, s)
+	if err != nil || m.catalog == nil {
+		return p, err
+	}
+	marks, err := m.catalog.UnresolvedMarks(r, s, p.built)
+	return p.with(marks), err
+}
+
+// warnOfUnresolved names the sources whose columns viewers will not see, although they may not be personal data.
+func (m *Manager) warnOfUnresolved(r barn.Reader, s *model.Spec, p *plan.Plan) (warnings []string, _ error) {
+	if m.catalog == nil {
+		return nil, nil
+	}
+	marks, err := m.catalog.UnresolvedMarks(r, s, p)
+	for block := range mapsx.Sorted(marks) {
+		if source := p.Find(block); !dataset.PortOf(p, source, s.Params).IsTraced() {
+			warnings = append(warnings, "the database of source "+block+" has PII marks, and the bundle does not say what the source reads, "+
+				"so viewers see none of its columns; build it with the source's secret in the environment")
+		}
+	}
+	return warnings, err
 }
 
 func (m *Manager) planOf(ctx context.Context, r barn.Reader, s *model.Spec) (runPlan, error) {
 	p, err := m.Plan(ctx, s.BundleDigest)
 	if err != nil || m.catalog == nil {
-		return runPlan{p, p}, err
+		return runPlan{built: p, marked: p}, err
 	}
 	marks, err := m.catalog.Marks(r, s, p)
 	if err == nil {
 		err = addTableMarks(r, s, p, plan.KindSource, marks)
 	}
-	return runPlan{p, p.WithMarks(marks)}, err
+	return runPlan{built: p, marked: p}.with(marks), err
 }
 
 // planToRun returns the plan for a submission.
 func (m *Manager) planToRun(ctx context.Context, req *apiv1.SubmitRunRequest, opts submitOptions) (runPlan, error) {
 	p, err := m.plan(ctx, "submit run", req.BundleDigest)
 	if err != nil || m.catalog == nil || opts.releaseOnly {
-		return runPlan{p, p}, err
+		return runPlan{built: p, marked: p}, err
 	}
 	if err := m.catalog.CatchUpFor(ctx, req.Herd, p.Name, req.BundleDigest); err != nil {
 		return runPlan{}, err

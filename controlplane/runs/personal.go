@@ -15,7 +15,7 @@ import (
 // PersonalData describes the personal data in one of a run's blobs.
 type PersonalData struct {
 	// Columns lists the PII columns that the blob exposes: it either contains their unmasked values or was derived
-	// from those values. Columns is empty if there are none.
+	// from those values. Columns is empty if there are none. For a bundle, it names what may hold such values.
 	Columns []string
 	// Description describes the blob for users, for example "the input of orders".
 	Description string
@@ -40,8 +40,15 @@ func (m *Manager) PersonalDataIn(ctx context.Context, r barn.Reader, runs []stri
 	var uses []blobUse
 	for _, run := range runs {
 		spec, st, err := m.tables.Run(r, "read run", run)
-		if err != nil || digest == spec.BundleDigest {
-			return PersonalData{}, err == nil, err
+		if err != nil {
+			return PersonalData{}, false, err
+		}
+		if digest == spec.BundleDigest {
+			e, err := m.ExposureOf(ctx, r, spec)
+			if err != nil || !e.IsPersonal() {
+				return PersonalData{}, err == nil, err
+			}
+			return PersonalData{Columns: []string{"the literals of its code"}, Description: "the bundle"}, true, nil
 		}
 		runUses, err := m.usesOf(ctx, r, spec, st, digest)
 		if err != nil {

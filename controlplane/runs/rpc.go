@@ -107,13 +107,14 @@ func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.Submi
 	stateWarnings, stateErr := lifecycle.AdmitIdentity(v, spec, p.built)
 	warnings, changeErr := lifecycle.AdmitChange(v, spec)
 	tableWarnings, tableErr := checkTables(v, spec, effective, opts)
-	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), markErr, stateErr, changeErr, tableErr, lifecycle.CheckResume(v, spec)); err != nil {
+	originWarnings, originErr := m.warnOfUnresolved(v, spec, p.built)
+	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), markErr, stateErr, changeErr, tableErr, originErr, lifecycle.CheckResume(v, spec)); err != nil {
 		return nil, err
 	}
 	if spec.ExternalWrites, err = metastore.ExternalTables(v, spec.Herd, dataset.Published(p.built, spec.Params)); err != nil {
 		return nil, err
 	}
-	warnings = slices.Concat(markWarnings, stateWarnings, tableWarnings, warnings, m.abandonedSources(ctx, v, spec))
+	warnings = slices.Concat(markWarnings, originWarnings, stateWarnings, tableWarnings, warnings, m.abandonedSources(ctx, v, spec))
 	if spec.Reread && !opts.releaseOnly {
 		for _, r := range p.built.Replacements() {
 			if warning := r.Warning(); warning != "" {
@@ -256,12 +257,9 @@ func (m *Manager) dryRun(v barn.View, principal string, spec *model.Spec) (*apiv
 
 // HerdOf returns the herd of a run, for authorization.
 func (m *Manager) HerdOf(r barn.Reader, id string) (string, error) {
-	s, ok, err := m.tables.Specs.Get(r, model.SpecPrefix+id)
-	switch {
-	case err != nil:
+	s, err := m.Spec(r, id)
+	if err != nil {
 		return "", err
-	case !ok:
-		return "", model.RunNotFound("read run", id)
 	}
 	return s.Herd, nil
 }

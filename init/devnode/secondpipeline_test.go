@@ -181,7 +181,7 @@ func TestDatasetsBetweenPipelines(t *testing.T) {
 	m.expect(` k,m 2,\*\*\* exit`, "sql", "--herd", "dev", "--format", "csv", "--secret", "db=@"+login,
 		"SELECT * FROM read('"+m.database+"', table => 'queried', secret => 'db') WHERE k = 2 LIMIT 1")
 	declared := m.pipeline("declared.dsl", "", `@source(DB, table=declared) @contract("plain.odcs.yaml")`, toOutput)
-	m.expect("^warning: PII marks do not reach.*status 0", "build", declared)
+	m.expect("^warning: if its database has PII marks.*status 0", "build", declared)
 	t.Setenv("RUNINK_SECRET_DB", "")
 	m.expect(`^\S+declared.bundle.*status 0`, "build", declared)
 	m.write("go/go.mod", "module example.com/team\n\ngo 1.26\n")

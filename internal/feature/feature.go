@@ -74,6 +74,8 @@ const (
 	JobIDsByTime      Feature = 6 // the job IDs that a recovery skips grow with the age of its state
 	LogsOverTLS       Feature = 6 // the log receiver can use TLS
 	LostStaging       Feature = 6 // a run fails if the staged output of a sink is gone
+	OldColumnMarks    Feature = 6 // the catalog can describe a column that only an earlier version has
+	OpaqueDigests     Feature = 6 // every control node accepts the digests that viewers get in place of real ones
 	OwnedNames        Feature = 6 // a user's name belongs to one issuer and subject, and sessions end with their issuer
 	PlanVersion6      Feature = 6 // every control node can read such a plan
 	SecretLimits      Feature = 6 // a secret can be limited to pipelines and service accounts

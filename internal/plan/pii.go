@@ -129,3 +129,9 @@ func (p *Plan) WritesPII(b *Block) bool {
 func (s Schema) HasTokens() bool {
 	return slices.ContainsFunc(s.Fields, func(f Field) bool { return f.PII != "" && f.Mask == "tokenize" })
 }
+
+// TypeHasNames reports whether the text of a type has members of a struct or labels of an enum. They may have been inferred from
+// values, so viewers do not get such a type of a PII column.
+func TypeHasNames(text string) bool {
+	return strings.Contains(text, Struct) || strings.Contains(text, enum)
+}

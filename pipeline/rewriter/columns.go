@@ -66,6 +66,12 @@ func (c *copier) copyColumnar(f format.Columnar, in *io.SectionReader, out io.Wr
 		outFields[i] = plan.Field{Name: inFields[i].Name, Type: "string", Nullable: inFields[i].Nullable}
 		delete(options.Types, inFields[i].Name)
 	}
+	for _, i := range c.nulled {
+		if f := &outFields[i]; plan.TypeHasNames(f.Stored + options.Types[f.Name]) {
+			f.Stored = ""
+			delete(options.Types, f.Name)
+		}
+	}
 	cc.record.json, cc.codec = records.NewWriter(inFields), vector.NewCodec(outFields, nil)
 	if cc.out, err = f.ForSink(options).Create(out, options.StoredFields(outFields)); err != nil {
 		return err

@@ -41,7 +41,7 @@ type Usage struct {
 	TextChecks []TextCheck `json:"text_checks,omitempty"`
 	// Origins is derived from Relational.Relations. Only the catalog uses it.
 	Origins []Origin `json:"origins,omitempty"`
-	// IsTraced is true if Origins comes from the definition of an external table, so that the server need not be asked.
+	// IsTraced is true if Origins is complete, because it comes from the server or from the definition of an external table.
 	IsTraced bool `json:"traced,omitempty"`
 }
 

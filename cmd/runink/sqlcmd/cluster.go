@@ -26,6 +26,10 @@ type ClusterQuery struct {
 	// For a preview, the Cluster sets Table to at most MaxRows of the result, and Counts by block name.
 	Table  *infer.Table
 	Counts map[string]Count
+
+	// With WantsMarks, the Cluster sets Marked to Plan with the PII marks of its catalog.
+	WantsMarks bool
+	Marked     *plan.Plan
 }
 
 func (r *queryRun) runOnCluster(ctx context.Context, c *cobra.Command, q *compile.Query) error {
@@ -33,7 +37,8 @@ func (r *queryRun) runOnCluster(ctx context.Context, c *cobra.Command, q *compil
 		return err
 	}
 	remote := &ClusterQuery{Plan: r.compiled.Plans[0], Dir: r.workDir, Params: r.params, Secrets: q.Secrets, Herd: r.flags.herd, Out: r.flags.out, Preview: r.preview, MaxRows: r.maxRows}
+	remote.WantsMarks = r.wantsMarks
 	err := r.cluster(c, remote)
-	r.table, r.counts = remote.Table, remote.Counts
+	r.table, r.counts, r.marked = remote.Table, remote.Counts, remote.Marked
 	return err
 }

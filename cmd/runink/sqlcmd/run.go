@@ -37,7 +37,10 @@ type queryRun struct {
 	// preview is true if the result is not written anywhere. At most maxRows of it are then kept in table.
 	preview bool
 	maxRows int
+	// wantsMarks makes a run on a cluster set marked to the plan with the marks of the catalog.
+	wantsMarks bool
 
+	marked *plan.Plan
 	table  *infer.Table
 	counts map[string]Count
 }
@@ -96,12 +99,12 @@ func (r *queryRun) run(ctx context.Context, c *cobra.Command, q *compile.Query) 
 func (s *sqlSession) listValues(ctx context.Context, c *cobra.Command, q *compile.Query, limit int) (values []string, _ error) {
 	printing := *s
 	printing.flags.out = ""
-	r := &queryRun{sqlSession: &printing, preview: true, maxRows: limit}
+	r := &queryRun{sqlSession: &printing, preview: true, maxRows: limit, wantsMarks: true}
 	r.chooseSink(q)
 	if err := r.run(ctx, c, q); err != nil {
 		return nil, err
 	}
-	if p := r.compiled.Plans[0]; slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return p.WritesPII(&b) }) {
+	if p := cmp.Or(r.marked, r.compiled.Plans[0]); slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return p.WritesPII(&b) }) {
 		return nil, errs.E(errs.Invalid, "PIVOT", "its values are personal data, which the names of columns could not mask").WithHint("list the values with IN, or group by the column instead")
 	}
 	for _, row := range r.table.Rows {

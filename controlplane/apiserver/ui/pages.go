@@ -31,8 +31,8 @@ type Options struct {
 	// blob on the user's behalf.
 	FirstRows func(ctx context.Context, digest string, req firstrows.Request) (firstrows.Table, error)
 	// Plan returns the plan of a bundle. The UI calls it only with the digest of a schedule that it has read on the
-	// user's behalf.
-	Plan func(ctx context.Context, digest string) (*plan.Plan, error)
+	// user's behalf. The digest that a viewer gets may give a plan with a note as its Text.
+	Plan func(ctx context.Context, herd, digest string) (*plan.Plan, error)
 	// RecentHealth returns a shared report that only operators may see, or nil if none is ready.
 	RecentHealth func(context.Context) *v1.HealthReport
 	// OnAuthenticated is called for each request from a logged-in user. It may be nil.

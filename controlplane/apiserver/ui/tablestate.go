@@ -55,7 +55,7 @@ type tableWriter struct {
 func (p *Pages) planOf(ctx context.Context, x *v1.Schedule) (*plan.Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.o.Call)
 	defer cancel()
-	found, err := p.o.Plan(ctx, x.GetBundleDigest())
+	found, err := p.o.Plan(ctx, x.GetHerd(), x.GetBundleDigest())
 	return found, errs.Wrap("read pipeline "+x.GetName(), err)
 }
 

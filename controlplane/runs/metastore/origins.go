@@ -132,6 +132,12 @@ func OriginsOf(r barn.Reader, n Name) (Origins, error) {
 	return d.Latest, err
 }
 
+// AllOriginsOf returns the origins of all versions of a table.
+func AllOriginsOf(r barn.Reader, n Name) (Origins, error) {
+	d, _, err := derivations.Get(r, n.key())
+	return union(d.Latest, d.Earlier), err
+}
+
 // recordOrigins writes nothing for a commit that is like the last one.
 func (n Name) recordOrigins(tx *barn.Tx, o Origins, replacesRows bool) error {
 	d, _, err := derivations.Get(tx, n.key())

@@ -20,7 +20,7 @@ import (
 
 // Stored data reaches users through Download, whether they use the command line, the web UI or REST. Only package queries
 // has another path, for managed tables. A viewer may download only bundles and run outputs, because only these have a
-// plan that declares which columns are personal.
+// plan that declares which columns are personal. Package viewerfilter has resolved the digest in a viewer's request.
 
 // userMayRead reports whether a user may read a blob, and returns the personal data that must be hidden from that
 // user.

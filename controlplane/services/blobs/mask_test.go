@@ -39,7 +39,7 @@ func TestViewersGetOnlyOutputs(t *testing.T) {
 		{"an output", viewer, output, nil},
 		{"the bundle", viewer, plain.BundleDigest, nil},
 		{"an input without personal data", viewer, input, errs.Denied},
-		{"a blob that no run references", viewer, unreferenced, errs.Denied},
+		{"a blob that no run references", viewer, unreferenced, errs.NotFound},
 		{"an input, by a runner", runner, input, nil},
 		{"an input, by another herd", otherHerd, input, errs.NotFound},
 		{"an output, by another herd", otherHerd, output, errs.NotFound},
@@ -52,10 +52,25 @@ func TestViewersGetOnlyOutputs(t *testing.T) {
 	}
 
 	p.Schemas["row"].Fields[0].PII = "email"
-	if marked := c.WaitSucceeded(c.Submit(p).Id); marked.Outputs[0].Parts[0].Digest != output {
+	marked := c.WaitSucceeded(c.Submit(p).Id)
+	if marked.Outputs[0].Parts[0].Digest != output {
 		t.Fatal("the two runs have different outputs")
 	}
-	if err := get(viewer, output, plain.Id); !errors.Is(err, errs.Denied) || !strings.Contains(errs.HintOf(err), "upgrade the runink command") {
+	seen, err := v1.NewRunServiceClient(c.DialAs(inprocess.Credential{Key: viewer})).Get(c.Context(), &v1.GetRunRequest{Id: marked.Id})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := get(viewer, seen.Outputs[0].Parts[0].Digest, plain.Id); !errors.Is(err, errs.Denied) || !strings.Contains(errs.HintOf(err), "upgrade the runink command") {
 		t.Errorf("download of an output that another run marks as personal data: got %v, want Denied with a hint to upgrade", err)
+	}
+	for opaque, digest := range map[string]string{seen.BundleDigest: marked.BundleDigest, seen.Inputs[0].Digest: input} {
+		if err := get(viewer, opaque, marked.Id); !errors.Is(err, errs.Denied) || strings.Contains(err.Error(), digest) {
+			t.Errorf("download of %s as %s: got %v, want Denied without the real digest", digest, opaque, err)
+		}
+	}
+	wrong := inprocess.BlobDigest("a wrong guess")
+	rightErr, wrongErr := get(viewer, marked.BundleDigest, marked.Id), get(viewer, wrong, marked.Id)
+	if !errors.Is(rightErr, errs.NotFound) || strings.ReplaceAll(rightErr.Error(), marked.BundleDigest, wrong) != wrongErr.Error() {
+		t.Errorf("a right guess gives %v, and a wrong one %v", rightErr, wrongErr)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/data/dataset"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
 )
@@ -91,7 +92,7 @@ func setMetadata(tx *barn.Tx, m barn.Meta, c setPayload) (none, error) {
 			e.Metadata.Documentation, newValues.Documentation = d.apply(e.Metadata.Documentation), d.apply(newValues.Documentation)
 			continue
 		}
-		if err := e.requireColumn(d.Column); err != nil {
+		if err := e.requireColumn(tx, d.Column); err != nil {
 			return none{}, err
 		}
 		setColumn(&e.Metadata, d.Column, d.apply(e.Metadata.Columns[d.Column]))
@@ -103,9 +104,14 @@ func setMetadata(tx *barn.Tx, m barn.Meta, c setPayload) (none, error) {
 	return none{}, e.saveCurated(tx, opSet)
 }
 
-func (e *entry) requireColumn(name string) error {
+func (e *entry) requireColumn(tx *barn.Tx, name string) error {
 	if slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool { return f.Name == name }) {
 		return nil
+	}
+	if tx.Has(feature.OldColumnMarks) {
+		if had, err := e.hadColumn(tx, name); err != nil || had {
+			return err
+		}
 	}
 	var names []string
 	for _, f := range e.Current.Fields {

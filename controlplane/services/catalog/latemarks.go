@@ -11,7 +11,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// markCopies passes new marks on to the datasets that the last runs of a herd's pipelines have already written, and to its tables.
+// markCopies passes new marks on to the datasets and tables that the runs of a herd have already written.
 func (s *Server) markCopies(ctx context.Context, herd string) error {
 	const op = "mark the copies of the dataset"
 	select {
@@ -33,9 +33,15 @@ func (s *Server) markCopies(ctx context.Context, herd string) error {
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
+	writers, err := writersOfDatasets(v, herd)
+	if err != nil {
+		return errs.Wrap(op, err)
+	}
+	runs = append(runs, writers...)
 	for _, p := range lastRuns {
 		runs = append(runs, p.Run)
 	}
+	runs = lastOccurrences(runs)
 	var copies []datasetUse
 	for known := -1; known < len(copies); { // A pipeline may have run again after the reader of its output.
 		known = len(copies)
@@ -88,8 +94,8 @@ func (s *Server) spreadNewMarks(ctx context.Context) error {
 	return err
 }
 
-// writersOfTables returns runs whose rows the tables of a herd hold. They need not be the last of their pipelines, because all
-// queries count as one pipeline.
+// writersOfTables returns runs whose rows the tables of a herd hold, in any version. They need not be the last of their
+// pipelines, because all queries count as one pipeline.
 func writersOfTables(r barn.Reader, herd string) (runs []string, _ error) {
 	all, err := metastore.List(r, herd)
 	if err != nil {
@@ -100,9 +106,45 @@ func writersOfTables(r barn.Reader, herd string) (runs []string, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		runs = append(runs, writers...)
+		earlier, err := writersOfOldVersions(r, &t)
+		if err != nil {
+			return nil, err
+		}
+		runs = append(append(runs, earlier...), writers...)
 	}
 	return runs, nil
+}
+
+// writersOfDatasets returns, for each dataset of a herd, the last run of each pipeline that has written it.
+func writersOfDatasets(r barn.Reader, herd string) (runs []string, _ error) {
+	all, err := entries.List(r, governance.DatasetKey(governance.DatasetID(herd, "")))
+	if err != nil {
+		return nil, err
+	}
+	for i := range all {
+		writers, err := governance.DatasetUsages(r, all[i].name(), true)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range writers {
+			if u.Kind == governance.KindPipeline {
+				runs = append(runs, u.Run)
+			}
+		}
+	}
+	return runs, nil
+}
+
+// lastOccurrences removes repetitions. It modifies runs.
+func lastOccurrences(runs []string) []string {
+	remaining := map[string]int{}
+	for _, run := range runs {
+		remaining[run]++
+	}
+	return slices.DeleteFunc(runs, func(run string) bool {
+		remaining[run]--
+		return remaining[run] > 0
+	})
 }
 
 // appendCopies appends the writes of a run that have a late mark which their dataset lacks.

@@ -108,7 +108,11 @@ func addSourceMarks(marks plan.Marks, r barn.Reader, spec *model.Spec, p *plan.P
 		if err != nil {
 			return err
 		}
-		if len(inherited) > 0 {
+		earlier, err := oldVersionMarks(r, spec, port)
+		if err != nil {
+			return err
+		}
+		if inherited = append(inherited, earlier...); len(inherited) > 0 {
 			marks[b.Name] = append(marks[b.Name], inherited...)
 		}
 	}
@@ -204,20 +208,24 @@ func inheritedColumns(r barn.Reader, herd, uri string) ([]plan.Field, error) {
 	if err != nil {
 		return nil, err
 	}
-	inherited, err := origins.Marks(func(table string) ([]plan.Field, error) {
-		from := metastore.NameIn(herd, table)
-		e, exists, err := entries.Get(r, governance.DatasetKey(governance.DatasetID(from.Herd, plan.TableScheme+from.Table)))
-		if err != nil || !exists {
-			return nil, err
-		}
-		reported, err := e.reportedColumns(r)
-		return append(reported, e.taggedColumns()...), err
-	})
+	inherited, err := marksFrom(r, herd, origins)
 	if err != nil || len(inherited) == 0 {
 		return nil, err
 	}
 	t, _, err := metastore.Find(r, n)
 	return slices.DeleteFunc(t.Schema.WithMarks(inherited).Marks(), func(f plan.Field) bool { return markOf(inherited, f.Name) == nil }), err
+}
+
+// marksFrom returns the marks that the columns of a table inherit from the entries of their origins.
+func marksFrom(r barn.Reader, herd string, origins metastore.Origins) ([]plan.Field, error) {
+	return origins.Marks(func(table string) ([]plan.Field, error) {
+		from := metastore.NameIn(herd, table)
+		e, exists, err := entries.Get(r, governance.DatasetKey(governance.DatasetID(from.Herd, plan.TableScheme+from.Table)))
+		if err != nil || !exists {
+			return nil, err
+		}
+		return e.marks(r)
+	})
 }
 
 // wroteMarks is much cheaper than comparing URIs, which each run of a batch would do for all earlier ones.
@@ -287,6 +295,12 @@ func candidateKeys(r barn.Reader, herd, uri string) (keys []string) {
 	}
 	addAll(literal)
 	return keys
+}
+
+// marks returns the columns that a report or a user has marked.
+func (e *entry) marks(r barn.Reader) ([]plan.Field, error) {
+	reported, err := e.reportedColumns(r)
+	return append(reported, e.taggedColumns()...), err
 }
 
 // reportedColumns returns the marked columns of all versions. Only the current version withdraws marks, because version

@@ -202,3 +202,34 @@ func TestSourcesAreComparedWithTheirOwnTable(t *testing.T) {
 		}
 	})
 }
+
+func TestUnresolvedColumns(t *testing.T) {
+	t.Parallel()
+	const database = "postgres://db:5432/d"
+	traced := map[string]string{"runink.usage": `{"traced": true}`}
+	inHandler(t, func(tx *barn.Tx, must func(error)) {
+		h := &testHerd{tx: tx, must: must, name: "h"}
+		h.write(database+".public.people", testWrite{columns: "id mail!"})
+		h.write(database+"2.public.copy", testWrite{columns: "id mail!", masked: true})
+		h.store()
+		for name, test := range map[string]struct {
+			uri     string
+			options map[string]string
+			want    string
+		}{
+			"a possible view":          {database + ".public.contacts", nil, "id address"},
+			"a query of one":           {database, map[string]string{"query": "SELECT * FROM contacts"}, "id address"},
+			"a traced source":          {database + ".public.contacts", traced, ""},
+			"the only marked table":    {database + ".public.people", nil, ""},
+			"a database without marks": {database + "2.public.contacts", nil, ""},
+			"added columns":            {database + ".public.people", map[string]string{"added_columns": "address"}, "address"},
+		} {
+			p := portPlan(false, test.uri, "id address", test.options)
+			marks, err := new(Server).UnresolvedMarks(tx, &model.Spec{Herd: "h"}, p)
+			must(err)
+			if got := strings.Join(p.WithMarks(marks).AddedMarks(p, "row"), " "); got != test.want {
+				t.Errorf("%s: the unresolved columns are %q, want %q", name, got, test.want)
+			}
+		}
+	})
+}

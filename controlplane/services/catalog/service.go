@@ -53,6 +53,7 @@ func Service(s *Server) service.Definition {
 		},
 		Commands:    register,
 		HerdDeleted: clearHerd,
+		Restoring:   keepMarks,
 	}
 }
 

@@ -53,19 +53,19 @@ func masksFor(r barn.Reader, caller service.Caller, t *metastore.Table, version 
 // Read implements QueryService.
 func (s *server) Read(req *v1.ReadQueryFilesRequest, stream grpc.ServerStreamingServer[v1.ReadQueryFilesResponse]) error {
 	ctx := stream.Context()
-	m, err := s.authorizeRead(ctx, req)
+	m, digests, err := s.authorizeRead(ctx, req)
 	if err != nil {
 		return err
 	}
 	send := func(data []byte) error { return stream.Send(&v1.ReadQueryFilesResponse{Data: data}) }
-	for _, digest := range req.GetFiles() {
+	for i, digest := range digests {
 		if m.id == "" {
 			err = s.sendStored(ctx, digest, send)
 		} else {
 			err = s.copies.Send(ctx, s.h, &v1.DownloadBlobRequest{Digest: digest}, m.request, send)
 		}
 		if err != nil {
-			return errs.Wrap("read table "+req.GetTable(), err)
+			return errs.Wrap("read table "+req.GetTable(), service.HideDigestIn(err, digest, req.Files[i]))
 		}
 		if err := stream.Send(&v1.ReadQueryFilesResponse{End: true}); err != nil {
 			return err
@@ -75,51 +75,61 @@ func (s *server) Read(req *v1.ReadQueryFilesRequest, stream grpc.ServerStreaming
 }
 
 // authorizeRead checks that the files belong to the version that the caller has resolved. Another version may have other marks.
-func (s *server) authorizeRead(ctx context.Context, req *v1.ReadQueryFilesRequest) (masks, error) {
+// It returns their digests.
+func (s *server) authorizeRead(ctx context.Context, req *v1.ReadQueryFilesRequest) (masks, []string, error) {
 	op := "read table " + req.GetTable()
 	caller := service.CallerOf(ctx)
 	if err := service.RequireHerd(ctx, req.GetHerd(), "herd "+req.GetHerd()); err != nil {
-		return masks{}, err
+		return masks{}, nil, err
 	}
 	v, err := s.view(ctx, req.GetHerd())
 	if err != nil {
-		return masks{}, err
+		return masks{}, nil, err
 	}
 	r, _, err := records.Get(v, recordKey(req.GetHerd(), req.GetQuery()))
 	if err != nil {
-		return masks{}, err
+		return masks{}, nil, err
 	}
 	i := slices.IndexFunc(r.Tables, func(read tableRead) bool { return read.Name == req.GetTable() })
 	if i < 0 || r.Principal != caller.String() {
-		return masks{}, errs.E(errs.Denied, op, "%s has not resolved the table in query %d", caller, req.GetQuery()).WithHint("call Resolve first")
+		return masks{}, nil, errs.E(errs.Denied, op, "%s has not resolved the table in query %d", caller, req.GetQuery()).WithHint("call Resolve first")
 	}
 	t, err := metastore.Read(v, metastore.Name{Herd: req.GetHerd(), Table: req.GetTable()})
 	if err != nil {
-		return masks{}, err
+		return masks{}, nil, err
 	}
 	m, err := masksFor(v, caller, &t, r.Tables[i].Version)
 	if err != nil {
-		return masks{}, err
+		return masks{}, nil, err
 	}
-	digests, err := digestsOf(v, &t, r.Tables[i].Version)
+	digests, err := s.requestedDigests(v, &t, r.Tables[i].Version, req.GetFiles())
 	if err != nil {
-		return masks{}, err
+		return masks{}, nil, err
 	}
-	if m.id != req.GetMasks() || !containsAll(digests, req.GetFiles()) {
-		return masks{}, errs.E(errs.Conflict, op, "its files or masks have changed").WithHint("run the query again")
+	if m.id != req.GetMasks() || slices.Contains(digests, "") {
+		return masks{}, nil, errs.E(errs.Conflict, op, "its files or masks have changed").WithHint("run the query again")
 	}
 	if (plan.Schema{Fields: m.request.Fields}).HasTokens() {
 		m.request.MaskKey, err = s.h.Secrets.MaskKey(v, t.Herd)
 	}
-	return m, err
+	return m, digests, err
 }
 
-func containsAll(all, some []string) bool {
-	all = slices.Sorted(slices.Values(all))
-	return !slices.ContainsFunc(some, func(digest string) bool {
-		_, found := slices.BinarySearch(all, digest)
-		return !found
-	})
+// requestedDigests returns the digest for each name that Resolve has given a file, or "" if the version has no such file.
+func (s *server) requestedDigests(v barn.View, t *metastore.Table, version int, names []string) (digests []string, _ error) {
+	opaque, err := s.h.OpaqueDigests(v, t.Herd)
+	if err != nil {
+		return nil, err
+	}
+	all, err := digestsOf(v, t, version)
+	byName := map[string]string{}
+	for _, digest := range all {
+		byName[opaque.Hide(digest)] = digest
+	}
+	for _, name := range names {
+		digests = append(digests, byName[name])
+	}
+	return digests, err
 }
 
 func (s *server) sendStored(ctx context.Context, digest string, send func([]byte) error) error {

@@ -107,11 +107,18 @@ func (s *server) Resolve(ctx context.Context, req *v1.ResolveQueryRequest) (*v1.
 		return out, err
 	}
 	out.MayRun = s.h.Policy.Permits(v1.RunService_Submit_FullMethodName, service.CallerOf(ctx), req.GetHerd()) == nil
+	opaque, err := s.h.OpaqueDigests(v, req.GetHerd())
+	if err != nil {
+		return nil, err
+	}
 	r := record{Herd: req.GetHerd(), Statement: req.GetStatement()}
 	for i := range found {
 		t, err := resolve(v, service.CallerOf(ctx), &found[i])
 		if err != nil {
 			return nil, err
+		}
+		for j, digest := range t.Files { // All roles get the same names, because they share the cache of an endpoint.
+			t.Files[j] = opaque.Hide(digest)
 		}
 		out.Tables = append(out.Tables, t)
 		r.Tables = append(r.Tables, tableRead{Name: t.Name, Version: int(t.Version), Masked: t.Masks != ""})

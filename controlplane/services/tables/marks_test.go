@@ -1,6 +1,7 @@
 package tables_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/tools/testcluster/inprocess"
 )
@@ -158,5 +160,37 @@ func TestCatalogAndLineageFollowARestore(t *testing.T) {
 	i := slices.IndexFunc(graph.GetNodes(), func(n *v1.LineageNode) bool { return n.Name == name && n.Run != first.Id })
 	if err != nil || len(graph.Nodes) < 2 || i >= 0 {
 		t.Errorf("the lineage is %v, %v; want only run %s", graph, err, first.Id)
+	}
+}
+
+func TestColumnOfAnOldVersionCanBeMarked(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	first := s.run(pipeline{Name: "first", Text: "ann\n", Writes: []string{"t"}})
+	s.run(pipeline{Name: "second", Text: "2\n", File: "notes.jsonl", Writes: []string{"t"}, Column: plan.Field{Name: "note", Type: "string"}})
+	s.setTag("t", &v1.CatalogEdit{AddTags: []string{"pii"}})
+	viewer := s.DialAs(inprocess.Credential{Key: s.CreateKey(herd, "viewer")})
+	if seen, err := v1.NewRunServiceClient(viewer).Get(s.Context(), &v1.GetRunRequest{Id: first.Id}); err != nil || seen.Params["text"] != "***" {
+		t.Errorf("a viewer gets %v, %v; want masked parameters", seen, err)
+	}
+	if old, err := s.tables().Get(s.Context(), &v1.GetTableRequest{Herd: herd, Name: "t", Version: 1}); err != nil || old.Columns[0].Pii == "" {
+		t.Errorf("version 1 is %v, %v; want the mark", old, err)
+	}
+	misspelt := &v1.SetCatalogRequest{Name: herd + "/table://t", Edits: []*v1.CatalogEdit{{Column: "b", AddTags: []string{"pii"}}}}
+	if _, err := s.Catalog().Set(s.Context(), misspelt); !errors.Is(err, errs.NotFound) {
+		t.Errorf("marking a column that no version has: got %v, want NotFound", err)
+	}
+}
+
+func TestMarksSurviveARestoreOfTheCluster(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	for _, name := range []string{"declared", "plain", "tagged"} {
+		s.run(pipeline{Name: name, Text: name + "\n", File: name + ".jsonl", Writes: []string{name}})
+	}
+	backup := s.Snapshot()
+	s.run(pipeline{Name: "declared", Text: "later\n", File: "declared.jsonl", Writes: []string{"declared"}, Column: email})
+	s.setTag("tagged", &v1.CatalogEdit{AddTags: []string{"pii"}})
+	s.Restore(backup)
+	if got := strings.Join(s.marked(), " "); got != "declared tagged" {
+		t.Errorf("the marked tables are %q", got)
 	}
 }

@@ -80,6 +80,15 @@ func addInputs(inputs map[relationColumn][]relationColumn, r connector.Relation)
 	}
 }
 
+// IsTraced reports whether the server has told what a database source reads, when the bundle was built.
+func (p Port) IsTraced() bool {
+	usage, err := connector.UsageOf(p.Block.Connector.Options)
+	return err == nil && (usage.IsTraced || len(usage.Origins) > 0)
+}
+
+// AddedColumns returns the name of the column in which a source collects the columns that its table gets later, or "".
+func (p Port) AddedColumns() string { return p.Block.Connector.Options["added_columns"] }
+
 // OriginMarks returns the marks that a source gets from its origins. personal returns the PII columns of datasets.
 func (p Port) OriginMarks(personal func(uris []string) ([]plan.Field, error)) (marks []plan.Field, err error) {
 	if !IsSQLDatabase(p.URI) || p.Block.Connector == nil {

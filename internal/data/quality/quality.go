@@ -99,10 +99,8 @@ func Evaluate(p *plan.Plan, counts map[string][]Count, earlier History, now time
 				r.Severity = Block
 			}
 			measure, ok := totalMeasure(b, n, counts)
-			revealsPII := q.Metric == plan.MetricFreshness && hasPIIColumn(p, b, q.Columns)
-			if query := p.Find(q.Counter); q.Metric == plan.MetricSQL && query != nil && len(query.Quality) == 1 {
+			if query := queryOf(p, q); query != nil {
 				measure, ok = totalMeasure(query, 0, counts)
-				revealsPII = hasPIIColumn(p, query, query.Quality[0].Columns)
 			}
 			if !ok {
 				return nil, errs.E(errs.Invalid, "evaluate quality rules", "no slice reported a measurement for rule %s of %s", q.Name, b.Name).
@@ -113,7 +111,7 @@ func Evaluate(p *plan.Plan, counts map[string][]Count, earlier History, now time
 			} else if r.Value = value(q, measure, r.Rows, now); r.Value != nil {
 				r.Passed = satisfies(*r.Value, q.Operator, q.Limits)
 			}
-			if revealsPII && r.Value != nil {
+			if r.Value != nil && RevealsPII(p, b.Name, q.Name) {
 				r.Value, r.Withheld = nil, true
 			}
 			for _, c := range counts[b.Name] {
@@ -125,6 +123,28 @@ func Evaluate(p *plan.Plan, counts map[string][]Count, earlier History, now time
 		}
 	}
 	return out, nil
+}
+
+// queryOf returns the block whose result a rule measures, or nil if the rule has no query.
+func queryOf(p *plan.Plan, q *plan.Quality) *plan.Block {
+	if query := p.Find(q.Counter); q.Metric == plan.MetricSQL && query != nil && len(query.Quality) == 1 {
+		return query
+	}
+	return nil
+}
+
+// RevealsPII reports whether the measurement of a rule derives from a PII column, and is not a count.
+func RevealsPII(p *plan.Plan, block, rule string) bool {
+	b := p.Find(block)
+	return b != nil && slices.ContainsFunc(b.Quality, func(q plan.Quality) bool {
+		if q.Name != rule {
+			return false
+		}
+		if query := queryOf(p, &q); query != nil {
+			return hasPIIColumn(p, query, query.Quality[0].Columns)
+		}
+		return q.Metric == plan.MetricFreshness && hasPIIColumn(p, b, q.Columns)
+	})
 }
 
 func hasPIIColumn(p *plan.Plan, b *plan.Block, columns []string) bool {

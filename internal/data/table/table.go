@@ -230,3 +230,15 @@ func Overtaken(name string, read, current int) error {
 	return errs.E(errs.Invalid, "replace table "+name, "the run has read version %d, but the table is now at version %d", read, current).
 		WithHint("no table was changed; run the pipeline again")
 }
+
+// ForViewers returns a copy in which the types of personal columns lack the names that plan.TypeHasNames finds.
+func (s Schema) ForViewers(isPersonal func(*plan.Field) bool) Schema {
+	s.Fields, s.Types = slices.Clone(s.Fields), maps.Clone(s.Types)
+	for i := range s.Fields {
+		if f := &s.Fields[i]; isPersonal(f) && plan.TypeHasNames(f.Stored+s.Types[f.Name]) {
+			f.Stored = ""
+			delete(s.Types, f.Name)
+		}
+	}
+	return s
+}

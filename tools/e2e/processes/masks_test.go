@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -65,19 +66,19 @@ func (u *warehouseUser) checkMasking() {
 	u.write("people.csv", "id,email,city,card\n1,"+plantedPII+"@example.org,Oslo,"+plantedPII+"\nx,"+plantedPII+"@example.org,Bergen,\n")
 	pipeline := u.write("people.dsl", peoplePipeline)
 	id, _ := u.runToEnd(pipeline)
-	var run runBlobs
-	if err := u.c.CLI.JSON(t.Context(), &run, "ps", id); err != nil {
+	viewer, runner := u.newReader("viewer", u.nodeOf(id)), u.newReader("runner", u.nodeOf(id))
+	var run, stored runBlobs // The viewer gets opaque digests for what it may not read.
+	if err := errors.Join(viewer.cli.JSON(t.Context(), &run, "ps", id), runner.cli.JSON(t.Context(), &stored, "ps", id)); err != nil {
 		t.Fatal(err)
 	}
-	viewer, runner := u.newReader("viewer", u.nodeOf(id)), u.newReader("runner", u.nodeOf(id))
-	for _, o := range run.Outputs {
+	for i, o := range run.Outputs {
 		personal := o.Block != "cities" && o.Block != "bad"
-		blob := "/v1/blobs/" + o.Parts[0].Digest
+		blob := map[*reader]string{viewer: "/v1/blobs/" + o.Parts[0].Digest, runner: "/v1/blobs/" + stored.Outputs[i].Parts[0].Digest}
 		for method, get := range map[string]func(*reader) string{
 			"artifact get":    func(r *reader) string { return r.fetch(id + "/" + o.Block) },
 			"web UI":          func(r *reader) string { return r.get("/ui/runs/" + id + "/outputs/" + o.Block) },
 			"web UI download": func(r *reader) string { return r.get("/ui/runs/" + id + "/outputs/" + o.Block + "/1") },
-			"REST":            func(r *reader) string { return r.get(blob + "?accept_masked=true") },
+			"REST":            func(r *reader) string { return r.get(blob[r] + "?accept_masked=true") },
 		} {
 			got := get(viewer)
 			if strings.Contains(got, plantedPII) || o.Block != "bad" && !strings.Contains(got, "Oslo") || personal && !strings.Contains(got, "***") {
@@ -87,18 +88,18 @@ func (u *warehouseUser) checkMasking() {
 				t.Errorf("%s of %s as a runner: got %.3000q, want the rows unmasked", method, o.Block, got)
 			}
 		}
-		if got := viewer.get(blob + "?run=" + id); strings.HasPrefix(got, "403") != personal {
+		if got := viewer.get(blob[viewer] + "?run=" + id); strings.HasPrefix(got, "403") != personal {
 			t.Errorf("raw blob of %s as a viewer: got %q, want 403 if and only if it has personal data", o.Block, got)
 		}
 	}
 	input := "/v1/blobs/" + run.Inputs[0].Digest + "?accept_masked=true"
-	if got := viewer.get(input); !strings.HasPrefix(got, "403") || !strings.Contains(got, "the runner role") || !strings.Contains(runner.get(input), plantedPII) {
+	if got := viewer.get(input); !strings.HasPrefix(got, "403") || !strings.Contains(got, "the runner role") || !strings.Contains(runner.get("/v1/blobs/"+stored.Inputs[0].Digest), plantedPII) {
 		t.Errorf("input blob: a viewer got %q; want 403 for a viewer and the data for a runner", got)
 	}
 	if got := viewer.command("show", id+"/text"); strings.Contains(got, plantedPII) || !strings.Contains(got, "personal data is masked: email, card, contact") {
 		t.Errorf("show as a viewer: got %s, want masked rows and a note that lists the masked columns", got)
 	}
-	if got := viewer.command("ps", id, "-o", "json") + viewer.command("logs", id) + viewer.command("lineage", id, "-o", "json"); strings.Contains(got, plantedPII) {
+	if got := viewer.command("ps", id, "-o", "json") + viewer.get("/ui/runs/"+id+"/logs") + viewer.command("lineage", id, "-o", "json"); strings.Contains(got, plantedPII) {
 		t.Errorf("ps, logs or lineage reveals personal data to a viewer: %s", got)
 	}
 

@@ -215,6 +215,11 @@ func TestDerivedPersonalDataStaysHidden(t *testing.T) {
 		}
 	}
 
+	const pivot = "PIVOT (SELECT city, id FROM people) ON city USING count(*)" // Only the catalog has this mark.
+	if _, err := s.CLI.Run(t.Context(), "sql", "--language", "0.5", "--herd", herd, pivot); !strings.Contains(fmt.Sprint(err), "its values are personal data") {
+		t.Errorf("%s: got %v, want a refusal", pivot, err)
+	}
+
 	s.run("forget", "ann@example.org", "--herd", herd)
 	expectRows(t, viewer, "SELECT id FROM nested", "2")
 }
