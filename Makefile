@@ -315,6 +315,12 @@ STEPS ?= 20000
 soak-lives: setup ## check STEPS=20000 random events in the lives of batch pipelines against a model; SEED sets the seed
 	RUNINK_STEPS=$(STEPS) RUNINK_SEED=$(SEED) go test ./tools/differential/life -count=1 -timeout 24h
 
+HISTORIES ?= 2000
+
+.PHONY: soak-markers
+soak-markers: ## plant a secret and personal values in HISTORIES=2000 random histories, and search for leaks; SEED sets the seed
+	RUNINK_HISTORIES=$(HISTORIES) RUNINK_SEED=$(SEED) go test ./tools/differential/markers -count=1 -timeout 24h
+
 COMMANDS ?= 5000
 
 .PHONY: soak-slurm

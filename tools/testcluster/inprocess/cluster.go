@@ -36,6 +36,7 @@ type Cluster struct {
 	Command func(ctx context.Context, args ...string) (string, error)
 
 	// These fields are passed to apiserver.Options when a node starts. Changing them does not affect running nodes.
+	Engine            string
 	Leases            runs.Timing
 	Tune              []func(service.Set)
 	TuneHTTP          func(*rest.Limits)

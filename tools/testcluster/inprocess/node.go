@@ -95,6 +95,7 @@ func (c *Cluster) launch(ctx context.Context, n *Node) error {
 			// A disk operation can take seconds on a busy machine, and no test here is about slow disks.
 			b.SegmentSize, b.DiskTimeout = 1<<20, c.Timeout
 		},
+		Engine:    c.Engine,
 		TuneBlobs: c.TuneBlobs,
 		TuneHTTP:  c.TuneHTTP, CertificateTime: c.CertificateTime,
 		ClusterTime: c.ClusterTime, ClockConfirmed: c.ClockConfirmed, AgentReceivesTime: c.AgentReceivesTime,
