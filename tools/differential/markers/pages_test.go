@@ -20,7 +20,7 @@ var (
 
 // crawl follows the links of the web UI in random order. It also returns a page of each route.
 func (h *history) crawl(c *caller) (found findings, sample []string) {
-	queue := []string{"/ui/", "/ui/audit", "/ui/annotations", "/ui/search?q=people", "/ui/datasets/edit?name=" + url.QueryEscape(h.datasets[0])}
+	queue := []string{"/ui/", "/ui/audit", "/ui/annotations", "/ui/search?q=people", "/ui/datasets/edit?dataset=" + url.QueryEscape(h.datasets[0])}
 	for _, run := range h.runs { // A viewer has no link to some of these.
 		queue = append(queue, "/ui/runs/"+run+"/again", "/ui/runs/"+run+"/logs/text")
 	}

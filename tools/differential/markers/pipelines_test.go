@@ -54,6 +54,7 @@ func (h *history) query() {
 		"SELECT * FROM PEOPLE",
 		"SELECT id, upper(email) AS shout FROM PEOPLE WHERE id = 1",
 		"SELECT id, city FROM PEOPLE WHERE email = ${who}",
+		"SELECT email FROM PEOPLE WHERE email = 'LITERAL'",
 		"SELECT id, email = 'LITERAL' AS found FROM PEOPLE",
 		"SELECT count(*) AS n FROM PEOPLE WHERE email IN ('LITERAL', 'carl')",
 		"SELECT city, max(salary) AS top, string_agg(email, ' ') AS everybody FROM PEOPLE GROUP BY city",
@@ -79,6 +80,10 @@ func (h *history) join() {
 		"SELECT id, 'twin-' || n::TEXT AS twin FROM PEOPLE JOIN numbers ON n = badge",
 		"SELECT id, 'twin-' || n::TEXT AS twin FROM numbers, PEOPLE WHERE n + 1 = badge + 1",
 		"SELECT 'twin-' || n::TEXT AS twin FROM numbers WHERE n IN (SELECT badge FROM PEOPLE)",
+		"SELECT 'twin-' || n::TEXT AS twin FROM numbers WHERE n = (SELECT max(badge) FROM PEOPLE)",
+		"SELECT 'twin-' || n::TEXT AS twin FROM numbers WHERE EXISTS (SELECT 1 FROM PEOPLE WHERE badge = n)",
+		"SELECT id, 'twin-' || n::TEXT AS twin FROM PEOPLE LEFT JOIN numbers ON n IS NOT DISTINCT FROM badge",
+		"SELECT 'twin-' || n::TEXT AS twin FROM (SELECT n FROM numbers INTERSECT SELECT badge FROM PEOPLE) AS common",
 	)
 	h.runQuery(strings.ReplaceAll(text, "PEOPLE", h.from()), h.newTarget(), "succeeded")
 }
