@@ -42,6 +42,9 @@ type Agent struct {
 	savedPeers []byte                    // the contents of peersFile
 	connected  atomic.Pointer[time.Time] // when the open session first renewed the lease; nil without one
 
+	purgeWanted atomic.Uint64 // the latest DesiredState.purge
+	purgeDue    chan struct{} // capacity 1
+
 	cache     *cache.Cache
 	hardware  *hardware.Checks
 	gpus      *hardware.GPUs
@@ -105,7 +108,7 @@ func New(cfg Config) (*Agent, error) {
 	if err := discardPreviousBoot(cfg.Dir, cfg.Machine); err != nil {
 		return nil, err
 	}
-	a := &Agent{cfg: cfg, processID: slicechan.NewAgentID(), reporter: newReporter(), attempts: map[string]*attempt{}}
+	a := &Agent{cfg: cfg, processID: slicechan.NewAgentID(), reporter: newReporter(), attempts: map[string]*attempt{}, purgeDue: make(chan struct{}, 1)}
 	if err := a.openComponents(); err != nil {
 		return nil, err
 	}
@@ -169,6 +172,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.cache.RemoveLeftovers(ctx) }) // after recovery, which is urgent because the running slices' lease is expiring
 	a.wg.Go(func() { a.logs.Store(ctx) })
 	a.wg.Go(func() { a.logs.Forward(ctx) })
+	a.wg.Go(func() { a.purgeLoop(ctx) })
 	a.wg.Go(func() { a.watchDisk(ctx, statedisk.Stat) })
 	a.jobs.Start(ctx)
 	if a.cfg.runsJobs() {

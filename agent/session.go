@@ -408,6 +408,7 @@ func (s *session) reconcileLoop(ctx context.Context) error {
 			default:
 			}
 			s.cleanup <- d
+			s.a.wantPurge(d.GetPurge())
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -65,6 +65,8 @@ const (
 	maxBundle = 1 << 30
 	// unpackPrefix is the name prefix of a bundle directory that is being unpacked or removed.
 	unpackPrefix = ".unpack-"
+	// partSuffix ends the name of an unfinished download.
+	partSuffix = ".part"
 )
 
 // New opens the cache in dir. engine is the built-in engine binary. inUse returns the hex digests of the bundles
@@ -197,7 +199,7 @@ func IsAfterMismatch(ctx context.Context) bool { return ctx.Value(mismatchKey{})
 
 // downloadOnce makes one download attempt. After a Corrupt error, the next attempt starts from the first byte.
 func (c *Cache) downloadOnce(ctx context.Context, digest, path string, fetch FetchFunc) error {
-	part, err := blobdir.Resume(path + ".part")
+	part, err := blobdir.Resume(path + partSuffix)
 	if err != nil {
 		return err
 	}

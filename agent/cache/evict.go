@@ -40,7 +40,7 @@ func (c *Cache) listEntries() ([]cacheEntry, error) {
 		return nil, err
 	}
 	for _, e := range blobs {
-		if strings.HasSuffix(e.Name(), ".part") {
+		if strings.HasSuffix(e.Name(), partSuffix) {
 			continue
 		}
 		fi, err := e.Info()
@@ -187,7 +187,8 @@ func (c *Cache) remove(name string) error {
 		return err
 	}
 	delete(c.sizes, name)
-	return errors.Join(statedisk.RemoveTree(trash), statedisk.IgnoreNotExist(os.Remove(filepath.Join(c.dir, "blobs", name))))
+	blob := filepath.Join(c.dir, "blobs", name)
+	return errors.Join(statedisk.RemoveTree(trash), statedisk.IgnoreNotExist(os.Remove(blob)), statedisk.IgnoreNotExist(os.Remove(blob+partSuffix)))
 }
 
 // RemoveLeftovers removes the stale directories that New found, and stops early if ctx is done. They can hold

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"cmp"
 	"errors"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"github.com/runink/runink/agent/statedisk"
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/slice/keeper"
 )
 
 // logRetention keeps the total size of finished slices' logs within a limit. It scans the disk once on first use,
@@ -133,3 +136,34 @@ func (s *logRetention) add(path string) error {
 // logBytes is the default limit on the total size of finished slices' logs on this node. The control plane can
 // override it. The oldest logs are removed first.
 const logBytes = 256 << 20
+
+// Retained lists the attempts that have ended and whose logs the node still has.
+func (ls *Logs) Retained() (keys []*apiv1.SliceKey, _ error) {
+	entries, err := os.ReadDir(filepath.Join(ls.cfg.Dir, "logs"))
+	for _, e := range entries {
+		id, err := url.PathUnescape(e.Name())
+		if err != nil || ls.cfg.Attempts.Find(id) != nil {
+			continue
+		}
+		if run, slice, epoch, err := keeper.ParseKey(id); err == nil {
+			keys = append(keys, &apiv1.SliceKey{Run: run, Slice: slice, Epoch: epoch})
+		}
+	}
+	return keys, statedisk.IgnoreNotExist(err)
+}
+
+// Remove deletes logs that Retained has listed.
+func (ls *Logs) Remove(keys []*apiv1.SliceKey) error {
+	s := &ls.retention
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, k := range keys {
+		dir := ls.logDir(keeper.Key(k.Run, k.Slice, k.Epoch))
+		s.loaded = false // The next put measures what remains.
+		if err := statedisk.RemoveTree(dir); err != nil {
+			return err
+		}
+		ls.forwarder.forget(dir)
+	}
+	return nil
+}

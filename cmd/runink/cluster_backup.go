@@ -77,7 +77,8 @@ func newClusterRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "restore FILE", Short: "Restore the cluster state from a backup", Args: exactArgs(1, "FILE"),
 		Long: `Replace the cluster's herds, secrets, runs and lineage with those in a backup. Everything written since
-the backup is lost. Access control is not restored: nodes, API keys, tokens and revocations are unchanged.
+the backup is lost. Access control is not restored: nodes, API keys, tokens and revocations are unchanged,
+and later erasures with "runink forget" are repeated.
 FILE may also be in S3, or be a store of automatic backups, whose newest backup is then restored.
 
 If the key that encrypts secrets was rotated after the backup, you need the recovery key that was current
@@ -111,7 +112,10 @@ func clusterRestore(c *clusterCmd, f *backup.File, recovery string) error {
 		return err
 	}
 	printf(c, "restored; the state is at index %d\n", index)
-	return restoreArtifacts(c, c.Client, f)
+	if err := restoreArtifacts(c, c.Client, f); err != nil {
+		return err
+	}
+	return reapplyErasures(c)
 }
 
 // restoreArtifacts uploads a backup's artifacts and lists the runs whose artifacts are lost.

@@ -58,6 +58,6 @@ func printRecovery(w io.Writer, node string, r *v1.RecoverResponse) {
 	}
 	row(w, "survivor", node)
 	row(w, "given up", strings.Join(r.GivenUp, ", "))
-	row(w, "lost changes", "any after "+since+", including submissions and revocations")
+	row(w, "lost changes", "any after "+since+", including submissions, revocations and erasures, which you must repeat")
 	row(w, "lost artifacts", r.MissingArtifacts)
 }

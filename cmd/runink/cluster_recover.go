@@ -100,6 +100,7 @@ func finishRecovery(c *cobra.Command, cc *clientContext, recovery *bootstrap.Rec
 		return err
 	}
 	fmt.Fprintf(out, "\nImmediately revoke anything that is no longer trusted: runink apikey revoke ID, runink node remove NAME, runink operator revoke NAME.\n"+
+		"Repeat every `runink forget` since the backup: its records are lost, and the people's data is back.\n"+
 		"Add control nodes with:  runink token create --node n2 --role control+worker\n")
 	return nil
 }

@@ -21,9 +21,12 @@ func newForgetCmd() *cobra.Command {
 	var list, local bool
 	c := &cobra.Command{
 		Use: "forget VALUE...", Short: "Erase a person's data from the cluster",
-		Long: `Delete every row in which a pii column has one of the given values. The command covers a herd's tables, the
-outputs, dead letters and annotations of its runs, the checkpoints of its streams, and its cached language
-model responses. Running streams restart from the cleaned checkpoint.
+		Long: `Delete every row in which a pii column has one of the given values, also as a word within text. The command
+covers a herd's tables, the outputs, dead letters and annotations of its runs, the checkpoints of its streams,
+and its cached language model responses. Running streams restart from the cleaned checkpoint.
+
+It also deletes the uploaded inputs and the logs that may have a value, redacts query texts and parameters,
+and removes the old copies from the disks of all nodes. A restore repeats the erasure.
 
 This cannot be undone, so try --dry-run first. Pass - to read one value per line from standard input,
 which keeps the values out of your shell history.
@@ -125,10 +128,33 @@ func listForgetRecords(c *clusterCmd, herd string) error {
 }
 
 func printForgetRecords(w io.Writer, all ...*v1.Forgetting) {
-	row(w, "TIME", "HERD", "BY", "REFERENCE", "STATE", "OUTPUT ROWS", "DEAD LETTERS", "ANNOTATIONS", "CACHED ANSWERS", "IN CHECKPOINTS")
+	row(w, "TIME", "HERD", "BY", "REFERENCE", "STATE", "OUTPUT ROWS", "DEAD LETTERS", "ANNOTATIONS", "CACHED ANSWERS", "IN CHECKPOINTS", "OTHER COPIES", "BACKUPS EXPIRE")
 	for _, f := range all {
-		row(w, formatTime(f.GetTime()), f.GetHerd(), f.GetBy(), f.GetReference(), f.GetState(), f.GetOutputRows(), f.GetDeadLetters(), f.GetAnnotations(), f.GetCachedAnswers(), f.GetInCheckpoints())
+		row(w, formatTime(f.GetTime()), f.GetHerd(), f.GetBy(), f.GetReference(), f.GetState(), f.GetOutputRows(), f.GetDeadLetters(), f.GetAnnotations(), f.GetCachedAnswers(), f.GetInCheckpoints(),
+			f.GetOtherCopies(), formatTime(f.GetBackupsExpire()))
 	}
+}
+
+// reapplyErasures repeats the erasures that a restore has undone, and lists them.
+func reapplyErasures(c *clusterCmd) error {
+	resp, err := v1.NewForgettingServiceClient(c).Reapply(c.Context(), &v1.ReapplyForgettingsRequest{})
+	if errors.Is(err, errs.Unimplemented) { // The leader runs release 0.5.
+		printLine(c, "Repeat the erasures that `runink forget --list` shows as undone.")
+		return nil
+	}
+	if err != nil || len(resp.GetForgettings()) == 0 {
+		return errs.Wrap("repeat erasures", err)
+	}
+	printLine(c, "\nThese erasures are later than the backup. The files that they have deleted may be listed above as lost.")
+	w := newTableWriter(c.OutOrStdout())
+	printForgetRecords(w, resp.GetForgettings()...)
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(resp.GetForgettings(), func(f *v1.Forgetting) bool { return f.GetState() != "complete" }) {
+		printLine(c, "The backup is restored, but not all erasures are complete again. Repeat the others with `runink forget`.")
+	}
+	return nil
 }
 
 func forgetLocally(c *cobra.Command, req *v1.ForgetRequest) error {

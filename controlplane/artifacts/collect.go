@@ -39,7 +39,7 @@ func (s *Store) CollectOnce(ctx context.Context) error {
 	s.ages.mark(v.Index(), time.Now())
 	cmd := forgetRequest{Upto: s.ages.newestOlderThan(time.Now(), s.cfg.Grace)}
 	v.Range(blobPrefix, func(key string, _ barn.Value) bool {
-		if digest := strings.TrimPrefix(key, blobPrefix); isGarbage(v, digest, cmd.Upto) {
+		if digest := strings.TrimPrefix(key, blobPrefix); IsUnused(v, digest, cmd.Upto) {
 			cmd.Digests = append(cmd.Digests, digest)
 		}
 		return len(cmd.Digests) < maxForgetBatch

@@ -83,14 +83,7 @@ func forget(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 	if err := json.Unmarshal(payload, &p); err != nil {
 		return nil, errs.E(errs.Corrupt, "unregister blobs", "%w", err)
 	}
-	for _, d := range p.Digests {
-		if isGarbage(tx, d, p.Upto) {
-			if err := remove(tx, d); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return nil, nil
+	return nil, EraseUnused(tx, p.Digests, p.Upto)
 }
 
 // forgetByTimeRequest is the payload of version 1 of CmdForget, which is no longer proposed. That version compares
@@ -119,8 +112,8 @@ func forgetByTime(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// isGarbage reports whether a blob is unreferenced and was last registered at or before the log index maxIndex.
-func isGarbage(r barn.Reader, digest string, maxIndex uint64) bool {
+// IsUnused reports whether a blob is unreferenced and was last registered at or before the log index maxIndex.
+func IsUnused(r barn.Reader, digest string, maxIndex uint64) bool {
 	v, ok := r.Get(blobPrefix + digest)
 	return ok && v.Rev <= maxIndex && !isReferenced(r, digest)
 }

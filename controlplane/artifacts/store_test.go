@@ -264,7 +264,7 @@ func TestCollectIgnoresWallClocks(t *testing.T) {
 		if v, err = b.View(t.Context(), barn.Stale); err != nil {
 			t.Fatal(err)
 		}
-		if isGarbage(v, digestOf("x"), s.ages.newestOlderThan(begun.Add(time.Hour), time.Minute)) {
+		if IsUnused(v, digestOf("x"), s.ages.newestOlderThan(begun.Add(time.Hour), time.Minute)) {
 			t.Error("the blob's age was measured from its first registration")
 		}
 	})

@@ -116,7 +116,7 @@ func Release(tx *barn.Tx, digests []string, run string) error {
 	for _, digest := range digests {
 		reference, _ := tx.Get(refPrefix + digest + "/" + run)
 		Unref(tx, digest, run)
-		if !isGarbage(tx, digest, reference.Rev) {
+		if !IsUnused(tx, digest, reference.Rev) {
 			continue
 		}
 		if err := remove(tx, digest); err != nil {

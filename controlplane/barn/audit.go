@@ -4,16 +4,22 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
+
+	"github.com/runink/runink/internal/feature"
 )
 
 // DefaultAuditLimit is the number of audit records that a replica retains unless Tx.SetAuditLimit has set another limit. The
 // oldest records are removed first, at the same log entry on every replica. A record takes a few hundred bytes. To
-// keep records for longer, watch "/audit/" and export them.
+// keep records for longer, export them.
 const DefaultAuditLimit = 64 << 10
 
-// auditLimitKey stores the limit set by SetAuditLimit.
-const auditLimitKey = internalPrefix + "audit/kept"
+const (
+	auditStatePrefix = internalPrefix + "audit/"
+	auditLimitKey    = auditStatePrefix + "kept"    // the limit set by SetAuditLimit
+	auditRemovedKey  = auditStatePrefix + "removed" // the key of the newest record that was removed
+)
 
 // SetAuditLimit sets the number of audit records to retain, starting with this command. It requires state version 2.
 func (tx *Tx) SetAuditLimit(n int) { tx.put(auditLimitKey, strconv.AppendInt(nil, int64(n), 10)) }
@@ -98,7 +104,7 @@ func (r *retentionState) trimAudit(tx *Tx, guarded []string) {
 			return
 		}
 		if !holdAuditRecord(tx, k, guarded, max(limit/heldLimitDivisor, 1)) {
-			tx.remove(k)
+			removeAuditRecord(tx, k)
 		}
 		r.auditTrimmedTo = k + "\x00"
 		r.audits--
@@ -114,4 +120,36 @@ func (v View) LastAudited() (time.Time, error) {
 	})
 	record, err := ParseAudit(newest)
 	return record.Time, err
+}
+
+func removeAuditRecord(tx *Tx, key string) {
+	tx.remove(key)
+	if newest, _ := tx.kv.Get(auditRemovedKey); string(newest.Data) < key && tx.Has(feature.ReadAudit) {
+		tx.put(auditRemovedKey, []byte(key))
+	}
+}
+
+// AuditRemovedTo returns the index of the newest audit record that retention has removed, or 0.
+func (v View) AuditRemovedTo() (uint64, error) {
+	newest, ok := v.s.kv.Get(auditRemovedKey)
+	if !ok {
+		return 0, nil
+	}
+	return strconv.ParseUint(strings.TrimPrefix(string(newest.Data), auditPrefix), 16, 64)
+}
+
+// KeepAudit replaces the audit log of a backup with the current one, which the record of the restore then continues. Only
+// the edit function of Barn.Restore may call it.
+func (tx *Tx) KeepAudit(current View) {
+	for _, prefix := range []string{auditPrefix, auditStatePrefix} {
+		tx.kv.Copy().AscendRange(prefix, prefixEnd(prefix), func(key string, _ Value) bool {
+			tx.kv.Delete(key)
+			return true
+		})
+		current.s.kv.AscendRange(prefix, prefixEnd(prefix), func(key string, v Value) bool {
+			tx.kv.Set(key, v)
+			return true
+		})
+	}
+	tx.index = max(tx.index, current.Index())
 }

@@ -3,6 +3,7 @@ package barn
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"io"
 	"os"
 
@@ -49,6 +50,9 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 	sum := sha256.New()
 	sum.Write(c.Request)
 	if _, err = io.Copy(io.MultiWriter(f, sum), &ctxReader{ctx, r}); err != nil {
+		if errors.Is(err, errs.Corrupt) {
+			return Result{}, errs.Wrap(op, err)
+		}
 		return Result{}, errs.E(errs.Unavailable, op, "receive backup: %w", err)
 	}
 	if c.RequestID != "" { // the digest covers the backup, so a different backup with the same ID is rejected
@@ -85,7 +89,7 @@ func (b *Barn) Restore(ctx context.Context, r io.Reader, c Command, edit func(ba
 		if err := edit(tx, View{b.fsm.published.Load()}); err != nil {
 			return Result{}, errs.Wrap(op, err)
 		}
-		s.index++
+		s.index = tx.index - s.offset
 	}
 	result, err := b.fsm.applyDetached(s, &c)
 	if err != nil {

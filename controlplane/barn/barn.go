@@ -100,6 +100,7 @@ type Barn struct {
 	hash       atomic.Pointer[hashResult]
 	comparing  chan struct{} // full during a comparison
 	ordering   iolock.Mutex  // held by Rebuild
+	purging    iolock.Mutex  // held by Purge
 
 	proposals proposalQueue
 	restoreMu iolock.Mutex // proposals hold the read lock, so the state cannot change during a restore

@@ -19,6 +19,7 @@
 //   - From state version 5 on, a backup is restored on all replicas or on none, and each value in the tables has a
 //     checksum. Damaged tables are rebuilt from the snapshot and the log. Replicas compare hashes of their state.
 //   - A replica whose log is damaged, or whose state differs from the majority's, copies the leader's (see rebuild.go).
+//   - After PadLog and Purge, no file of a replica has a value that was deleted before (see purge.go).
 //
 // Barn never reads a clock, a random number or the network while it applies a command. It interprets only its own
 // keys, which start with /audit/ or \x00.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/mapsx"
 )
 
@@ -100,6 +101,8 @@ func (r *Registry) lookup(kind string, version uint16) (registration, bool) {
 			return registration{run: applyHash, unaudited: true}, true
 		case cmdRebuild:
 			return registration{run: JSONAction(applyRebuild)}, true
+		case cmdPad:
+			return registration{run: applyPad, unaudited: true, since: feature.Erasure.Version()}, true
 		case cmdSkipIndexes:
 			return registration{run: applySkipIndexes, unaudited: true}, true
 		case cmdRestoreBegin:

@@ -40,6 +40,8 @@ type tables struct {
 	fail        func(error) // does not return (see health); must be set before a tablesVersion is read
 	readTxs     sync.Map    // set of open *readTx
 
+	retiring sync.WaitGroup // closes the files that compact has replaced
+
 	largeRead atomic.Int64 // bytes of large values read since the last readTx.unmap
 }
 
@@ -261,6 +263,9 @@ func putVersion(meta *bbolt.Bucket, s *state, format tablesFormat) error {
 }
 
 func (t *tables) close() error {
+	t.writeMu.Lock() // Purge may be replacing the file.
+	defer t.writeMu.Unlock()
+	defer t.retiring.Wait()
 	t.readTxs.Range(func(r, _ any) bool { // db.Close would wait for open read transactions
 		r.(*readTx).end()
 		return true

@@ -84,6 +84,8 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	d.Drain, d.AcknowledgedTo, d.LogBytes, d.LogReceiver = ns.Draining, ackedTo, retentionSettings.LogBytes, receiver.Address
 	d.LogReceiverCa = receiver.CA
 	d.SubmitHost = ns.IsSubmitHost()
+	purge, _ := v.Get(model.PurgeKey)
+	d.Purge = purge.Rev
 	for _, k := range acked {
 		d.Acknowledged = append(d.Acknowledged, &apiv1.SliceKey{Run: k.Run, Slice: k.Slice, Epoch: k.Epoch})
 	}

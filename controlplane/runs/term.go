@@ -198,7 +198,7 @@ func (t *term) observe(ctx context.Context) error {
 					}
 				case strings.HasPrefix(e.Key, "/nodes/"):
 					wake.Up(t.peers.changed)
-				case e.Key == model.ReceiverKey:
+				case e.Key == model.ReceiverKey, e.Key == model.PurgeKey:
 					t.refreshSessions("")
 				case strings.HasPrefix(e.Key, model.StatePrefix) && !e.Deleted:
 					c.handleState(ctx, strings.TrimPrefix(e.Key, model.StatePrefix), e.Value.Data)

@@ -68,6 +68,8 @@ const (
 	BackfillRequests  Feature = 6 // a partition records a backfill apart from its other reasons to run, and a change of input files
 	CheckpointPlans   Feature = 6 // a checkpoint references the bundle that wrote it
 	DependentKeys     Feature = 6 // an API key that another key has created ends with that key
+	EncryptedBackups  Feature = 6 // every control node can read such a backup
+	Erasure           Feature = 6 // an erasure covers inputs, texts and the files of all nodes, and is repeated after a restore
 	FailedDeadLetters Feature = 6 // a failed run keeps its rejected rows
 	FirstBrokenRows   Feature = 6 // the result of a quality rule names the first rows that break it
 	IdleBootKeys      Feature = 6 // a netboot key expires when it is no longer used
@@ -78,6 +80,7 @@ const (
 	OpaqueDigests     Feature = 6 // every control node accepts the digests that viewers get in place of real ones
 	OwnedNames        Feature = 6 // a user's name belongs to one issuer and subject, and sessions end with their issuer
 	PlanVersion6      Feature = 6 // every control node can read such a plan
+	ReadAudit         Feature = 6 // reads of data are audited, and the audit log records what retention has removed
 	SecretLimits      Feature = 6 // a secret can be limited to pipelines and service accounts
 	StateOrigins      Feature = 6 // a checkpoint records how the inputs of its stateful steps are computed
 )

@@ -137,7 +137,9 @@ func (c *copier) pathHasSubject(name string) bool {
 		if !slices.Contains(c.pathColumns, strings.Trim(partition.Value, "{}")) {
 			continue
 		}
-		if slices.ContainsFunc(plan.Partitions(name), func(p plan.Partition) bool { return p.Name == partition.Name && c.subjects[pii.Subject(p.Value)] }) {
+		if slices.ContainsFunc(plan.Partitions(name), func(p plan.Partition) bool {
+			return p.Name == partition.Name && c.find("string", p.Value) == pii.AsWord
+		}) {
 			return true
 		}
 	}

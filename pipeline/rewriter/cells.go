@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/data/rewrite"
@@ -56,7 +55,8 @@ func (s *columnSearch) matches() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("a value of %v in the state is not a valid %s", s.Names, s.Type)
 	}
-	return ok && (s.c.subjects[pii.Subject(text)] || s.PII == plan.RejectedPII && pii.HasWord(strings.ToLower(text), s.c.Words)), nil
+	match := s.c.find(s.Type, text)
+	return ok && (match == pii.AsWord || match == pii.InName && s.PII == plan.RejectedPII), nil
 }
 
 // cellsHaveSubject reports whether an encoded key or row belongs to a subject.
@@ -193,7 +193,7 @@ func (f *schemaSearch) searchJSON(text []byte, counts *rewrite.StateCounts) erro
 			return nil
 		case err != nil:
 			return errors.New("the state of a Go step is not valid JSON")
-		case token != nil && pii.HasWord(strings.ToLower(fmt.Sprint(token)), f.c.Words):
+		case token != nil && f.c.Subjects.Find(fmt.Sprint(token)) != pii.NoMatch:
 			counts.Left++
 			return nil
 		}

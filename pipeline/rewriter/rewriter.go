@@ -31,7 +31,6 @@ import (
 type copier struct {
 	rewrite.Request
 	rewrite.Result
-	subjects map[string]bool
 	searched []int // indexes of the columns that are searched for subjects
 	masked   []int
 	nulled   []int // masked columns that keep their types
@@ -43,13 +42,10 @@ type copier struct {
 
 // Rewrite writes a rewritten copy of a part to out.
 func Rewrite(req rewrite.Request, part *io.SectionReader, out io.Writer) (rewrite.Result, error) {
-	c := &copier{Request: req, subjects: map[string]bool{}}
-	for _, s := range req.Subjects {
-		c.subjects[s] = true
-	}
+	c := &copier{Request: req}
 	c.Fields = nil
 	for _, f := range req.Fields {
-		searched := len(req.Subjects) > 0 && (f.PII != "" || slices.Contains(req.Columns, f.Name) || slices.Contains(req.Quotes, f.Name))
+		searched := !req.Subjects.IsEmpty() && (f.PII != "" || slices.Contains(req.Columns, f.Name) || slices.Contains(req.Quotes, f.Name))
 		masked := req.Mask && f.PII != ""
 		c.maskedNames = c.maskedNames || masked && slices.Contains(req.Sink.Files, f.Name)
 		if !req.State && req.Sink.OmitsPartitionColumns() && slices.Contains(req.Sink.PartitionColumns(), f.Name) {
@@ -97,19 +93,28 @@ func (c *copier) filterRecord(record recordAccessor) (keep bool, err error) {
 		c.Dropped++
 		return false, nil
 	}
+	isSimilar := false
 	for _, i := range c.searched {
 		text, ok, err := record.text(i)
 		if err != nil {
 			return false, c.schemaMismatch()
 		}
-		if ok && (c.subjects[pii.Subject(text)] || c.Fields[i].Type != "string" && c.hasNestedSubject(text)) {
+		if !ok {
+			continue
+		}
+		match := c.find(c.Fields[i].Type, text)
+		if match != pii.NoMatch && slices.Contains(c.Quotes, c.Fields[i].Name) {
+			c.ByWords++
+			match = pii.AsWord
+		}
+		if match == pii.AsWord {
 			c.Dropped++
 			return false, nil
 		}
-		if ok && slices.Contains(c.Quotes, c.Fields[i].Name) && pii.HasWord(strings.ToLower(text), c.Words) {
-			c.Dropped, c.ByWords = c.Dropped+1, c.ByWords+1
-			return false, nil
-		}
+		isSimilar = isSimilar || match == pii.InName
+	}
+	if isSimilar {
+		c.Similar++
 	}
 	for _, i := range c.masked {
 		text, ok, err := record.text(i)
@@ -131,22 +136,30 @@ func (c *copier) masksWithNull(f plan.Field) bool {
 	return c.KeepTypes && def != nil && def.Columns != nil && f.Nullable && !isPlainText
 }
 
-// hasNestedSubject reports whether the JSON text of a list, struct or map has a subject as a part or a key.
-func (c *copier) hasNestedSubject(text string) bool {
-	if strings.IndexAny(text, "[{") != 0 {
-		return false
+// find searches the text of a value of the given type for the subjects.
+func (c *copier) find(fieldType, text string) pii.Match {
+	if c.Subjects.Has(text) {
+		return pii.AsWord
 	}
+	match := pii.NoMatch
+	if fieldType == "string" || fieldType == "json" {
+		match = c.Subjects.Find(text)
+	}
+	if strings.IndexAny(text, "[{") != 0 {
+		return match
+	}
+	// The parts and keys of a list, struct or map are searched without their escapes.
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
-	for token, err := d.Token(); err == nil; token, err = d.Token() {
-		switch token.(type) {
-		case string, json.Number:
-			if c.subjects[pii.Subject(fmt.Sprint(token))] {
-				return true
-			}
+	for token, err := d.Token(); err == nil && match != pii.AsWord; token, err = d.Token() {
+		switch token := token.(type) {
+		case string:
+			match = max(match, c.find("string", token))
+		case json.Number:
+			match = max(match, c.find("number", token.String()))
 		}
 	}
-	return false
+	return match
 }
 
 func (c *copier) schemaMismatch() error {

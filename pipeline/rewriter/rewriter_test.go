@@ -139,10 +139,10 @@ func TestCopyEqualsWhatASinkWrites(t *testing.T) {
 				"masks":      {func(r *rewrite.Request) { r.Mask = true }, "Masked", masked, 0},
 				"first rows": {func(r *rewrite.Request) { r.Mask, r.MaxRows = true, 2 }, "Masked", masked[:2], 0},
 				"subjects": {func(r *rewrite.Request) {
-					r.Subjects = []string{pii.Subject("bob@example.org"), pii.Subject("4712"), pii.Subject("5"), pii.Subject("12.50")}
+					r.Subjects = pii.NewSubjects(nil, "bob@example.org", "4712", "5", "12.50")
 					r.Columns = []string{"id"}
 				}, "Person", []person{people[0], people[3]}, 3},
-				"everybody": {func(r *rewrite.Request) { r.Subjects, r.Columns = []string{pii.Subject("2024-05-01")}, []string{"day"} }, "Person", nil, 5},
+				"everybody": {func(r *rewrite.Request) { r.Subjects, r.Columns = pii.NewSubjects(nil, "2024-05-01"), []string{"day"} }, "Person", nil, 5},
 			} {
 				req := base
 				c.change(&req)
@@ -173,11 +173,11 @@ func TestNamesOfFilesAreMaskedAndForgotten(t *testing.T) {
 			all = append(all, h.Name)
 		}
 	}
-	req.Subjects = []string{pii.Subject("ann@example.org")}
+	req.Subjects = pii.NewSubjects(nil, "ann@example.org")
 	if got := fmt.Sprint(names(req)); got != "[by/Bob@Example.org.csv by/cy@example.org.csv by/dee@example.org.csv]" {
 		t.Errorf("file names = %s, want all except ann's", got)
 	}
-	req.Subjects, req.Mask = nil, true
+	req.Subjects, req.Mask = pii.Subjects{}, true
 	if got := fmt.Sprint(names(req)); got != "[by/masked-1.csv by/masked-2.csv by/masked-3.csv by/masked-4.csv]" {
 		t.Errorf("file names = %s, want masked-1 to masked-4", got)
 	}
@@ -218,7 +218,7 @@ func TestDamagedPartIsNotCopied(t *testing.T) {
 // A subject is found inside the text of a column that quotes rejected rows.
 func TestSubjectInAQuotedRow(t *testing.T) {
 	data, req := sinkPart(t, "out.csv", "Person", []person{{1, "a", nil, "x,ANN@example.org,7"}, {2, "b", nil, "y,joann@example.org,8"}})
-	req.Subjects, req.Words, req.Quotes = []string{pii.Subject("ann@example.org")}, []string{"ann@example.org"}, []string{"note"}
+	req.Subjects, req.Quotes = pii.NewSubjects(nil, "ann@example.org"), []string{"note"}
 	var out bytes.Buffer
 	res, err := rewriter.Rewrite(req, io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), &out)
 	if err != nil || !reflect.DeepEqual(res, rewrite.Result{Kept: 1, Dropped: 1, ByWords: 1}) || !bytes.Contains(out.Bytes(), []byte("joann")) {

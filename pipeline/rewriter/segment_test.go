@@ -42,7 +42,7 @@ func segmentsOf(t *testing.T, schemas []state.RecordSchema, changes string) *io.
 }
 
 func TestOnlyTheLastRecordOfAKeyCounts(t *testing.T) {
-	req := rewrite.Request{State: true, Subjects: []string{pii.Subject("ann")}, Words: []string{"ann"}}
+	req := rewrite.Request{State: true, Subjects: pii.NewSubjects(nil, "ann")}
 	marked := []state.Column{{Type: "string", PII: "name"}}
 	for name, c := range map[string]struct {
 		coding        state.Encoding

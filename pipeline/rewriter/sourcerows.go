@@ -3,7 +3,6 @@ package rewriter
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/types/rawjson"
@@ -15,9 +14,9 @@ import (
 func (f *schemaSearch) sourceRowHasSubject(row []byte) (found bool) {
 	isObject := json.Valid(row) && rawjson.Members(row, func(name, value []byte) bool {
 		text, _, err := textOf(value)
-		found = err == nil && string(value) != "null" && f.c.subjects[pii.Subject(text)] &&
+		found = err == nil && string(value) != "null" && f.c.find("json", text) == pii.AsWord &&
 			slices.ContainsFunc(f.columns, func(s *columnSearch) bool { return s != nil && rowstore.NameMatches(name, s.Names) })
 		return !found
 	})
-	return found || !isObject && pii.HasWord(strings.ToLower(string(row)), f.c.Words)
+	return found || !isObject && f.c.Subjects.Find(string(row)) != pii.NoMatch
 }

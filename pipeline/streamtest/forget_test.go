@@ -37,7 +37,7 @@ func (s pipelineDir) forget(value string, columns ...string) (found rewrite.Stat
 		for _, b := range saved.Segments {
 			old.Write(read("blobs/" + b.Digest))
 		}
-		req := rewrite.Request{State: true, Subjects: []string{pii.Subject(value)}, Words: []string{value}, Columns: columns}
+		req := rewrite.Request{State: true, Subjects: pii.NewSubjects(nil, value), Columns: columns}
 		res, err := rewriter.Rewrite(req, io.NewSectionReader(bytes.NewReader(old.Bytes()), 0, int64(old.Len())), &clean)
 		s.must(err)
 		for _, n := range res.Steps {

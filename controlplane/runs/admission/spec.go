@@ -30,6 +30,10 @@ func NewSpec(req *apiv1.SubmitRunRequest, p *plan.Plan) (*model.Spec, error) {
 		return nil, errs.E(errs.Invalid, op, "the bundle was built for herd %s, not %s", p.Herd, req.Herd).
 			WithField("herd").WithHint("submit it with --herd %s, or change @herd and rebuild the bundle", p.Herd)
 	}
+	if p.CodeDigest == model.ErasedCode {
+		return nil, errs.E(errs.Invalid, op, "`runink forget` has removed a person's data from the code of this bundle").
+			WithField("bundle_digest").WithHint("run the pipeline from its source file")
+	}
 	params, err := rule.Params(p, req.Params)
 	if paramErr, ok := errors.AsType[*rule.ParamError](err); ok {
 		return nil, errs.E(errs.Invalid, op, "%w", err).WithField("params."+paramErr.Name).WithHint("%s", paramErr.Hint)

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -107,6 +108,24 @@ func LogWanted(r barn.Reader, node, run, slice string, epoch uint64) (herd strin
 	}
 	_, stored = r.Get(LogKey(run, slice, epoch))
 	return spec.Herd, stored, nil
+}
+
+// EraseLog replaces the log of an attempt with an empty one, so that a node's copy is neither stored nor served.
+func EraseLog(tx *barn.Tx, run, slice string, epoch uint64) error {
+	key := LogKey(run, slice, epoch)
+	erased, _, err := barn.Get[StoredLog](tx, key)
+	if err := cmp.Or(err, barn.Put(tx, key, StoredLog{})); err != nil || erased.Digest == "" {
+		return err
+	}
+	artifacts.Unref(tx, erased.Digest, run) // Any equal log of the run is erased too.
+	return artifacts.Erase(tx, erased.Digest)
+}
+
+// IsLogDeleted reports whether an attempt's log has been erased, or deleted with its run.
+func IsLogDeleted(r barn.Reader, run, slice string, epoch uint64) (bool, error) {
+	_, hasRun := r.Get(model.SpecPrefix + run)
+	l, isStored, err := barn.Get[StoredLog](r, LogKey(run, slice, epoch))
+	return !hasRun || isStored && l.Digest == "", err
 }
 
 // deleteLogs removes the stored logs of a run.

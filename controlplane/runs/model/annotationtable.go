@@ -16,10 +16,5 @@ func (s *Spec) AnnotationSources(sl *SliceSpec) (blocks []string) {
 	return blocks
 }
 
-// ReadsTables reports whether the run reads a managed table or plan.AnnotationsTable.
-func (s *Spec) ReadsTables() bool {
-	return len(s.TableReads) > 0 || slices.ContainsFunc(s.ConnectorSources, func(source Sink) bool { return source.URI == plan.AnnotationsURI })
-}
-
 // AnnotationSnapshotOwner returns the name under which the snapshot of the annotations that a run reads is referenced.
 func AnnotationSnapshotOwner(run string) string { return "annotations-read-by-" + run }

@@ -30,6 +30,9 @@ const (
 // LongLeasesKey exists once any node has been granted a long lease.
 const LongLeasesKey = "/longleases"
 
+// PurgeKey is written by each erasure. Its revision is DesiredState.purge.
+const PurgeKey = "/purge"
+
 // HasLongLeases reports whether LongLeasesKey exists.
 func HasLongLeases(r barn.Reader) bool {
 	_, ok := r.Get(LongLeasesKey)

@@ -75,6 +75,9 @@ type Spec struct {
 	TableBytes int64 `json:"-"`
 }
 
+// ErasedCode is the plan.Plan.CodeDigest of a bundle from which a person's data was erased. Such a bundle cannot run.
+const ErasedCode = "erased"
+
 // Input is the file that a source block reads.
 type Input struct {
 	Block  string `json:"block"`

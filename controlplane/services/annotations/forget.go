@@ -8,16 +8,23 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/data/annotation"
+	"github.com/runink/runink/internal/data/pii"
 )
 
 // Subject selects the annotations about one person.
 type Subject struct {
 	Names []string // results of pii.Subject
 	Keys  []string // results of annotation.KeyPart
+	// Digests takes the place of both when an erasure is repeated after a restore. Only the embedded store needs that,
+	// because a restore does not change a database.
+	Digests pii.Subjects
 }
 
 // Matches reports whether an annotation is about the subject.
 func (s *Subject) Matches(a *annotation.Annotation) bool {
+	if !s.Digests.IsEmpty() {
+		return slices.ContainsFunc(a.Subjects, s.Digests.HasName) || slices.ContainsFunc(strings.Split(a.Ref.Record, ","), s.Digests.Has)
+	}
 	return slices.ContainsFunc(a.Subjects, func(name string) bool { return slices.Contains(s.Names, name) }) ||
 		slices.ContainsFunc(s.Keys, func(key string) bool { return strings.Contains(","+a.Ref.Record+",", ","+key+",") })
 }

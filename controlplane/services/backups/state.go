@@ -216,19 +216,20 @@ func keepState(restored *barn.Tx, current barn.View) {
 	secrets.KeepClusterSecrets(restored, current, keysPath)
 }
 
-// Retention tells for how long the automatic backups keep data that is erased now. It returns "" if there are none.
-func Retention(r barn.Reader) (string, error) {
+// Retention tells for how long the automatic backups keep data that is erased now. text is empty if there are none. expiry
+// is zero if only an operator deletes the last of them.
+func Retention(r barn.Reader) (text string, expiry time.Time, _ error) {
 	st, err := readState(r)
 	switch {
 	case err != nil || st.Folder == "" && !st.Abandoned:
-		return "", err
+		return "", expiry, err
 	case !st.isOn():
-		return "they are off, and the existing ones keep the data until an operator deletes them", nil
+		return "they are off, and the existing ones keep the data until an operator deletes them", expiry, nil
 	}
-	expiry := time.Now().Add(time.Duration(st.Keep) * st.Every).UTC().Format(time.DateOnly)
-	text := fmt.Sprintf("the existing ones keep the data until %d newer ones have replaced them, which is expected by %s", st.Keep, expiry)
+	expiry = time.Now().Add(time.Duration(st.Keep) * st.Every)
+	text = fmt.Sprintf("the existing ones keep the data until %d newer ones have replaced them, which is expected by %s", st.Keep, expiry.UTC().Format(time.DateOnly))
 	if st.Abandoned {
-		text += "; those from before a recovery or a change of the store keep it until an operator deletes them"
+		return text + "; those from before a recovery or a change of the store keep it until an operator deletes them", time.Time{}, nil
 	}
-	return text, nil
+	return text, expiry, nil
 }

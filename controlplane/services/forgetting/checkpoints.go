@@ -29,6 +29,9 @@ func (s *streamSweep) cleanCheckpoint(ctx context.Context, c *checkpoint.Stream,
 			return nil, errs.Wrap("slice "+saved.Slice+suffix, err)
 		}
 		if clean != nil {
+			for _, b := range saved.Segments {
+				s.noteReplaced(b.Digest, b.Size)
+			}
 			c.Slices[i].Segments, changed = []checkpoint.Blob{*clean}, true
 		}
 		for block, n := range res.Steps {
@@ -69,7 +72,7 @@ func (s *streamSweep) cleanSegments(ctx context.Context, all []checkpoint.Blob) 
 			return tally{}, nil, err
 		}
 	}
-	return s.copyFile(ctx, joined, s.engineFilter(ctx, rewrite.Request{State: true, Subjects: s.Names, Columns: s.columns, Words: s.values}), false)
+	return s.copyFile(ctx, joined, s.engineFilter(ctx, rewrite.Request{State: true, Subjects: s.values, Columns: s.columns}), false)
 }
 
 func (s *streamSweep) noteStep(block, suffix string, n rewrite.StateCounts) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/data/deadletter"
+	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/trust/seal"
@@ -20,7 +21,7 @@ const (
 	noMatch     matchKind = iota
 	columnMatch           // one of the searched columns contains the value
 	wordMatch             // the row cannot be split into columns, and the value occurs in it as a word
-	mentionOnly           // the value occurs as a word, but no searched column equals it; the row is kept
+	mentionOnly           // the value occurs as a word, but not in a searched column; the row is kept
 )
 
 // deadLetter is one line of a dead-letter file.
@@ -65,7 +66,7 @@ func (s *subject) matchDeadLetter(p *plan.Plan, line []byte, opener *seal.RowOpe
 		}
 	}
 	switch {
-	case !slices.ContainsFunc(texts, func(text string) bool { return s.inText(strings.ToLower(text)) }):
+	case !slices.ContainsFunc(texts, s.inText):
 		return noMatch, nil
 	case hasColumns:
 		return mentionOnly, nil
@@ -132,12 +133,11 @@ func (s *subject) searchesField(f plan.Field) bool {
 	return slices.Contains(s.columns, f.Name) || len(s.columns) == 0 && f.PII != ""
 }
 
-// matchesCell reports whether a cell equals one of the subject's values. Integers match regardless of leading zeros,
-// as in 007.
+// matchesCell reports whether a cell has one of the subject's values as a word. Integers match regardless of leading
+// zeros, as in 007.
 func (s *subject) matchesCell(f plan.Field, text string) bool {
-	text = strings.ToLower(strings.TrimSpace(text))
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && strings.Contains(f.Type, "int") && slices.Contains(s.values, strconv.FormatInt(n, 10)) {
-		return true
+	if n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil {
+		return s.values.Has(text) || strings.Contains(f.Type, "int") && s.values.Has(strconv.FormatInt(n, 10))
 	}
-	return slices.Contains(s.values, text)
+	return s.values.Find(text) == pii.AsWord
 }

@@ -54,10 +54,11 @@ func TestDeadLettersAreMatchedByColumn(t *testing.T) {
 		"a pii column":            {byEmail, plain, "x, äNN@example.org ,1", columnMatch},
 		"Latin-1":                 {byEmail, plain, "x,\xe4nn@example.org,1", columnMatch},
 		"escaped":                 {byEmail, "", `{"email":"\u00e4nn@example.org"}`, columnMatch},
-		"a longer text":           {byEmail, plain, "x,<änn@example.org>,1", mentionOnly},
+		"a longer text":           {byEmail, plain, "x,<änn@example.org>,1", columnMatch},
+		"a joined address":        {byEmail, plain, "x,jo.änn@example.org,1", mentionOnly},
 		"a longer address":        {byEmail, plain, "x,joänn@example.org,1", noMatch},
 	} {
-		who, err := subjectOf(c.who)
+		who, err := subjectOf(c.who, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

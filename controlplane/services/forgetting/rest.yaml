@@ -5,3 +5,6 @@ http:
       body: "*"
     - selector: runink.v1.ForgettingService.List
       get: /v1/forgettings
+    - selector: runink.v1.ForgettingService.Reapply
+      post: /v1/forgettings:reapply
+      body: "*"

@@ -1,6 +1,7 @@
-// Package forgetting erases the data that a cluster stores about a person: rows in outputs, tables and dead-letter
-// files, stream state, annotations, and cached answers from language models. It keeps a record of each request, but never
-// stores the values that identify the person.
+// Package forgetting erases the data that a cluster stores about a person, in all the places that places.go lists.
+//
+// It keeps a record of each request, and repeats the request after a restore. For that it stores keyed digests, but never
+// the values that identify the person.
 package forgetting
 
 import (
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -21,10 +23,9 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
-	"github.com/runink/runink/controlplane/services/annotations"
-	"github.com/runink/runink/controlplane/services/backups"
-	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/iolock"
 )
 
 const (
@@ -37,6 +38,8 @@ const (
 	stateIncomplete = "incomplete"
 	stateUndone     = "undone"
 
+	deletedSuffix = " (deleted)"
+
 	maxListedPerHerd = 5000
 )
 
@@ -45,17 +48,21 @@ const records barn.Table[*v1.Forgetting] = "/forgetting/"
 
 // Service defines ForgettingService.
 func Service() service.Definition {
+	operators := service.Rule{Allow: service.AtLeast(service.Operator)}
 	admins := service.Rule{Allow: service.AtLeast(service.Admin), Herd: service.InRequest}
 	return service.Definition{
 		Desc: &v1.ForgettingService_ServiceDesc,
 		REST: v1.RegisterForgettingServiceHandler,
 		Rules: map[string]service.Rule{
-			v1.ForgettingService_Forget_FullMethodName: admins,
-			v1.ForgettingService_List_FullMethodName:   admins,
+			v1.ForgettingService_Forget_FullMethodName:       admins,
+			v1.ForgettingService_List_FullMethodName:         admins,
+			v1.ForgettingService_Reapply_FullMethodName:      operators,
+			v1.ForgettingService_PurgeReplica_FullMethodName: {Allow: []service.Role{service.Control}, Route: service.ToAny},
+			v1.ForgettingService_PurgeNode_FullMethodName:    {Allow: service.NodeRoles()},
 		},
 		New:         func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 		RunCommands: register,
-		Restoring:   keepRecords,
+		Restoring:   keepErasures,
 		HerdDeleted: markHerdDeleted,
 	}
 }
@@ -72,9 +79,16 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdReplace, 1, barn.JSONHandler(func(tx *barn.Tx, _ barn.Meta, p replacePayload) (bool, error) {
 		tx.Audit(map[string]string{"run": p.Run, "output": p.With.Block})
 		err := control.ReplacePart(tx, p.Run, p.With.Block, p.Old, p.With)
-		return true, cmp.Or(err, artifacts.Erase(tx, p.Old))
+		return true, cmp.Or(err, artifacts.Erase(tx, p.Old), recordReplacedPart(tx, p))
 	}))
 	reg.Handle(cmdReplaceTableFile, 1, barn.JSONHandler(replaceTableFile))
+	since := barn.Since(feature.Erasure.Version())
+	reg.Handle(cmdSubject, 1, barn.JSONAction(storeSubject), since, barn.Unaudited())
+	reg.Handle(cmdStripRun, 1, barn.JSONAction(stripRun), since)
+	reg.Handle(cmdRedact, 1, barn.JSONAction(redactRecord), since)
+	reg.Handle(cmdPurge, 1, barn.JSONHandler(beginPurge), since)
+	reg.Handle(cmdPurged, 1, barn.JSONAction(endPurge), since, barn.Unaudited())
+	reg.Handle(cmdEraseUnused, 1, barn.JSONAction(eraseUnused), since)
 }
 
 // storeRecord stores a record. A new record is assigned its ID and time.
@@ -83,44 +97,30 @@ func storeRecord(tx *barn.Tx, m barn.Meta, r *v1.Forgetting) (*v1.Forgetting, er
 		r.Id, r.Time = fmt.Sprintf("%016x", math.MaxInt64-m.Time.UnixNano()), timestamppb.New(m.Time)
 	}
 	tx.Audit(map[string]string{"herd": r.Herd, "forgetting": r.Id, "reference": r.Reference, "state": r.State})
-	return r, cmp.Or(identity.RequireHerd(tx, op, r.Herd), records.Put(tx, r.Herd+"/"+r.Id, r))
+	return r, cmp.Or(identity.RequireHerd(tx, op, r.Herd), records.Put(tx, recordKey(r), r))
 }
+
+func recordKey(r *v1.Forgetting) string { return r.Herd + "/" + r.Id }
 
 // markHerdDeleted relabels the records of a deleted herd. Operators can still see them, but a later herd with the
 // same name cannot.
 func markHerdDeleted(tx *barn.Tx, _ barn.Meta, herd string) error {
 	all, err := records.List(tx, herd+"/")
 	for _, r := range all {
-		r.Herd = herd + " (deleted)"
+		r.Herd = herd + deletedSuffix
 		err = cmp.Or(err, records.Put(tx, herd+"/"+r.Id, r))
 	}
 	return err
-}
-
-// keepRecords carries the current records over into a restored backup. A request that was made or completed after
-// the backup was taken is marked as undone, because the restore brings the subject's data back.
-func keepRecords(backup *barn.Tx, current barn.View) {
-	current.Range(string(records), func(key string, v barn.Value) bool {
-		name := key[len(records):]
-		if old, _, err := records.Get(backup, name); err == nil && old.GetState() == stateComplete {
-			return true
-		}
-		r, _, err := records.Get(current, name)
-		if err == nil {
-			r.State = stateUndone
-			err = records.Put(backup, name, r)
-		}
-		if err != nil { // Copy an unreadable record unchanged; List will report the error.
-			backup.Put(key, v.Data)
-		}
-		return true
-	})
 }
 
 type server struct {
 	v1.UnimplementedForgettingServiceServer
 	h    *service.Host
 	runs *runs.Manager
+
+	keyMu      iolock.Mutex // serializes the creation of the key
+	reapplying iolock.Mutex
+	purged     sync.Map // by node, the DesiredState.purge that its agent has last completed
 }
 
 // List implements ForgettingService.
@@ -143,55 +143,32 @@ func (s *server) List(ctx context.Context, req *v1.ListForgettingsRequest) (*v1.
 // remains visible.
 func (s *server) Forget(req *v1.ForgetRequest, stream grpc.ServerStreamingServer[v1.ForgetResponse]) error {
 	ctx := stream.Context()
-	subj, err := subjectOf(req)
+	key, err := s.digestKey(ctx, !req.GetDryRun())
 	if err != nil {
 		return err
 	}
-	w := &sweep{server: s, subject: subj, dryRun: req.GetDryRun(), send: stream.Send, complete: true, searched: map[string]bool{}, reportedSinks: map[string]bool{}}
-	w.record = &v1.Forgetting{Herd: req.GetHerd(), By: service.CallerOf(ctx).String(), Reference: req.GetReference(), Columns: req.GetColumns(), State: stateIncomplete}
+	subj, err := subjectOf(req, key)
+	if err != nil {
+		return err
+	}
+	w := s.newSweep(subj, req.GetHerd(), service.CallerOf(ctx).String(), stream.Send)
+	w.dryRun, w.record.Reference = req.GetDryRun(), req.GetReference()
 	if err := w.checkColumns(ctx); err != nil {
 		return err
 	}
 	if err := w.saveRecord(ctx); err != nil {
 		return err
 	}
-	// The runs must be searched before the annotations. In the opposite order, a run could commit between the two
-	// searches and its annotations would be missed.
-	if err = w.searchAll(ctx); err == nil {
-		w.record.Annotations, err = annotations.Forget(ctx, s.h, req.GetHerd(), &subj.Subject, w.dryRun)
+	if key != nil && !w.dryRun {
+		err = s.h.Propose(ctx, cmdSubject, storedSubject{Key: recordKey(w.record), Subjects: subj.values.Stored()}, "", nil)
 	}
-	if err == nil && (w.foundInTables || w.record.Annotations > 0) {
-		err = w.reportLateReaders(ctx)
-	}
-	for _, name := range subj.cacheNames() {
-		if err == nil && !w.dryRun {
-			var n int
-			n, err = llm.Forget(ctx, s.h, req.GetHerd(), name)
-			w.record.CachedAnswers += int64(n)
-		}
-	}
-	if err == nil && w.complete {
-		w.record.State = stateComplete
+	if err == nil {
+		err = w.eraseEverywhere(ctx)
 	}
 	if err := cmp.Or(err, w.saveRecord(ctx)); err != nil {
 		return errs.Wrap(op, err)
 	}
-	if err := w.reportBackups(ctx); err != nil {
-		return err
-	}
 	return stream.Send(&v1.ForgetResponse{Record: w.record})
-}
-
-func (w *sweep) reportBackups(ctx context.Context) error {
-	v, err := w.h.Barn.View(ctx, barn.Stale)
-	if err != nil {
-		return err
-	}
-	remains, err := backups.Retention(v)
-	if err != nil || remains == "" {
-		return err
-	}
-	return w.send(&v1.ForgetResponse{Place: "automatic backups", Remains: remains})
 }
 
 func (w *sweep) saveRecord(ctx context.Context) error {

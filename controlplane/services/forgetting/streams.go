@@ -163,8 +163,11 @@ func (s *streamSweep) search(ctx context.Context, holder string) error {
 	if current.Live {
 		// The slices must restart even if the checkpoint does not change, because their buffers and scratch files
 		// can contain rows that are not in any checkpoint.
-		swap.Restart = committed && !s.dryRun && slices.ContainsFunc(slices.Collect(maps.Values(s.plan.Schemas)), s.searchesSchema)
+		swap.Restart = committed && !s.dryRun && s.searchesPlan(s.plan)
 		s.noteBoundedInputs()
+	}
+	if err := s.notePlans(ctx, current.Plan, rollback.Plan); err != nil {
+		return err
 	}
 	if swap.Last, err = s.cleanCheckpoint(ctx, &current.Stream, ""); err != nil {
 		return err
@@ -188,6 +191,23 @@ func (s *streamSweep) readRun(ctx context.Context, v barn.View, id string) error
 		s.plan, err = s.runs.MarkedPlan(ctx, v, &spec)
 	}
 	return err
+}
+
+// notePlans reports the bundles that checkpoints keep. They cannot be redacted, because the next run may use them.
+func (s *streamSweep) notePlans(ctx context.Context, bundles ...checkpoint.Blob) error {
+	for _, blob := range bundles {
+		if blob.Digest == "" {
+			continue
+		}
+		b, err := s.searchBundle(ctx, blob.Digest)
+		if err != nil {
+			return err
+		}
+		if b.mustReport {
+			s.noteRemaining("pipeline "+s.name.Name, "its checkpoint keeps code that has the value; "+s.deleteHint())
+		}
+	}
+	return nil
 }
 
 // noteRemaining records a location that may still contain the subject.
@@ -220,6 +240,10 @@ func (s *streamSweep) swap(ctx context.Context, change lifecycle.RewriteRequest)
 		err = s.send(s.findings[i])
 	}
 	return err
+}
+
+func (s *subject) searchesPlan(p *plan.Plan) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(p.Schemas)), s.searchesSchema)
 }
 
 func (s *subject) searchesSchema(schema plan.Schema) bool {

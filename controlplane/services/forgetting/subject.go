@@ -13,26 +13,42 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
+// A short value, such as a key, occurs in most texts by chance. These are the lengths in bytes from which a value counts
+// as a word in a text that is redacted, and in one that only a user can change.
+const (
+	minLengthToRedact = 4
+	minLengthToReport = 6
+)
+
 // subject identifies the person whose data is erased.
 type subject struct {
-	annotations.Subject
-	values  []string // in lower case
-	columns []string
+	annotations.Subject // without names and keys if the erasure is repeated
+	values              pii.Subjects
+	columns             []string
+
+	inTexts, inNames pii.Subjects // the values with minLengthToRedact and minLengthToReport
 }
 
-func subjectOf(req *v1.ForgetRequest) (*subject, error) {
-	s := &subject{columns: req.GetColumns()}
+func newSubject(values pii.Subjects, columns []string) *subject {
+	return &subject{values: values, columns: columns, inTexts: values.AtLeast(minLengthToRedact), inNames: values.AtLeast(minLengthToReport)}
+}
+
+// subjectOf returns the subject of a request, with digests under the given key.
+func subjectOf(req *v1.ForgetRequest, key []byte) (*subject, error) {
+	var known annotations.Subject
 	for _, value := range req.GetValues() {
 		value = strings.TrimSpace(value)
 		if value == "" || strings.Contains(value, "\x00") {
 			return nil, errs.E(errs.Invalid, op, "a value is empty or contains a NUL byte").WithField("values")
 		}
-		s.values, s.Names = append(s.values, strings.ToLower(value)), append(s.Names, pii.Subject(value))
-		for _, column := range s.columns {
-			s.Keys = append(s.Keys, annotation.KeyPart(column, value))
+		known.Names = append(known.Names, pii.Subject(value))
+		for _, column := range req.GetColumns() {
+			known.Keys = append(known.Keys, annotation.KeyPart(column, value))
 		}
 	}
-	if reference := strings.ToLower(req.GetReference()); s.inText(reference) {
+	s := newSubject(pii.NewSubjects(key, slices.Concat(req.GetValues(), known.Keys)...), req.GetColumns())
+	s.Subject = known
+	if s.inText(req.GetReference()) {
 		return nil, errs.E(errs.Invalid, op, "the reference contains one of the subject's values, which would then stay on record").WithField("reference").
 			WithHint("use a reference that identifies the request instead, such as a ticket number")
 	}
@@ -57,6 +73,6 @@ func (s *subject) matchAnnotation(line []byte) (matchKind, error) {
 	return noMatch, nil
 }
 
-func (s *subject) inText(text string) bool { return pii.HasWord(text, s.values) }
+func (s *subject) inText(text string) bool { return s.values.Find(text) != pii.NoMatch }
 
 func isBlank(line []byte) bool { return len(bytes.TrimSpace(line)) == 0 }

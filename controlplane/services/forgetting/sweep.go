@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
@@ -32,9 +33,26 @@ type sweep struct {
 	record   *v1.Forgetting
 	complete bool // false if any location still contains the subject or cannot be searched
 
-	foundInTables bool
-	searched      map[string]bool // IDs of the runs already searched
-	reportedSinks map[string]bool // external sinks already reported
+	start      barn.View // the state before the first eraser
+	startBlobs []artifacts.Blob
+	// replacedBlobs has the blobs that the erasers have searched and replaced, which may be younger than start.
+	replacedBlobs []artifacts.Blob
+
+	foundInTables map[string]bool    // by name
+	searched      map[string]bool    // IDs of the runs already searched
+	searchedRuns  []string           // those of them that the later erasers cover: the herd's finished and streaming pipelines
+	reportedSinks map[string]bool    // external sinks already reported
+	verdicts      map[string]verdict // by blob
+	bundles       map[string]*bundle // by blob
+}
+
+func (s *server) newSweep(subj *subject, herd, by string, send func(*v1.ForgetResponse) error) *sweep {
+	return &sweep{
+		server: s, subject: subj, send: send, complete: true,
+		record:        &v1.Forgetting{Herd: herd, By: by, Columns: subj.columns, State: stateIncomplete},
+		foundInTables: map[string]bool{}, searched: map[string]bool{}, reportedSinks: map[string]bool{},
+		verdicts: map[string]verdict{}, bundles: map[string]*bundle{},
+	}
 }
 
 // rowFilter copies a part to out without the subject's rows. It is deterministic: the same part always produces the
@@ -52,12 +70,9 @@ func runIDs(v barn.View) []string { return slices.Collect(barn.Names(v, model.Sp
 
 const repeatOrDeleteHint = "repeat the command, or delete the run"
 
-// searchAll searches all streams, runs and tables of the herd. Streams are searched first, because a stream moves rows from
-// its state to its outputs. In the opposite order, a row could move between the two searches and be missed.
-func (w *sweep) searchAll(ctx context.Context) error {
-	if err := w.searchStreams(ctx); err != nil {
-		return err
-	}
+const keptRowsNote = "rows kept because the value is in another column, or is part of a longer name or address: %d; if one belongs to the person, forget its key with --column"
+
+func (w *sweep) searchRuns(ctx context.Context) error {
 	v, err := w.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return err
@@ -67,7 +82,71 @@ func (w *sweep) searchAll(ctx context.Context) error {
 			return err
 		}
 	}
-	return w.searchTables(ctx)
+	return nil
+}
+
+// storedRun is a run in a view of the state.
+type storedRun struct {
+	model.Spec
+	state model.State
+	view  barn.View
+}
+
+// eachRun turns an eraser for one run into one for all the runs that searchRuns has covered.
+func eachRun(erase func(*sweep, context.Context, *storedRun) error) func(*sweep, context.Context) error {
+	return func(w *sweep, ctx context.Context) error {
+		v, err := w.h.Barn.View(ctx, barn.Linearizable)
+		if err != nil {
+			return err
+		}
+		for _, id := range w.searchedRuns {
+			spec, st, err := model.ReadRun(v, op, id)
+			if errors.Is(err, errs.NotFound) {
+				continue
+			} else if err == nil {
+				err = erase(w, ctx, &storedRun{spec, st, v})
+			}
+			if err := w.reportFailure(ctx, id, err, repeatOrDeleteHint); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// change proposes a command that deletes or redacts one copy of the subject's data, and reports it.
+func (w *sweep) change(ctx context.Context, kind string, payload any, run, location, outcome string) error {
+	if w.dryRun {
+		outcome = "would be " + outcome
+	} else if err := w.h.Propose(ctx, kind, payload, "", nil); err != nil {
+		return err
+	}
+	w.record.OtherCopies++
+	return w.send(&v1.ForgetResponse{Run: run, Place: location + " (" + outcome + ")"})
+}
+
+// reportUnfinished reports a batch run that is in progress, unless nothing in it can have the subject.
+func (w *sweep) reportUnfinished(ctx context.Context, v barn.View, spec *model.Spec, phase string) error {
+	p, err := w.runs.MarkedPlan(ctx, v, spec)
+	if err != nil {
+		return err
+	}
+	b, err := w.searchBundle(ctx, spec.BundleDigest)
+	if err != nil {
+		return err
+	}
+	isAffected := w.searchesPlan(p) || b.hasSubject() || len(w.paramsWithSubject(spec.Params)) > 0
+	for i := 0; i < len(spec.Inputs) && !isAffected; i++ {
+		found, err := w.searchInput(ctx, p, spec.Inputs[i].Block, spec.Inputs[i].Digest)
+		if err != nil {
+			return err
+		}
+		isAffected = found != absent
+	}
+	if !isAffected {
+		return nil
+	}
+	return w.reportRemaining(spec.ID, "", "the run is "+phase+"; repeat the command after it has finished")
 }
 
 // reportFailure reports an error that affects one location and returns nil, so that the subject is still erased
@@ -104,8 +183,9 @@ func (w *sweep) searchRun(ctx context.Context, id string, mode barn.ReadMode) er
 	case err != nil:
 		return err
 	case !st.Final() && spec.Stream == nil:
-		return w.reportRemaining(id, "", "the run is "+st.Phase+"; repeat the command after it has finished")
+		return w.reportUnfinished(ctx, v, &spec, st.Phase)
 	}
+	w.searchedRuns = append(w.searchedRuns, id)
 	if err := w.reportLiveWorkers(v, id, &st); err != nil {
 		return err
 	}
@@ -122,34 +202,26 @@ func (w *sweep) searchRun(ctx context.Context, id string, mode barn.ReadMode) er
 	if err := w.reportStagedSinks(&spec, &st, p); err != nil {
 		return err
 	}
-	found := false
 	for _, o := range st.Outputs {
 		if spec.IsStaged(o.Block) {
 			continue
 		}
-		rows, err := w.cleanOutput(ctx, &spec, p, o)
-		found = found || rows > 0
-		if err != nil {
+		if err := w.cleanOutput(ctx, &spec, p, o); err != nil {
 			return errs.Wrap("output "+o.Block, err)
 		}
 	}
-	for _, in := range spec.Inputs {
-		if found && err == nil {
-			err = w.send(&v1.ForgetResponse{Run: id, Place: in.URI, Remains: "the run keeps this input as it was uploaded; remove it with `runink delete " + id + "`"})
-		}
-	}
-	return err
+	return nil
 }
 
-// cleanOutput deletes the subject's rows from all parts of an output, and returns the number of deleted rows.
-func (w *sweep) cleanOutput(ctx context.Context, spec *model.Spec, p *plan.Plan, o model.Output) (rows int64, err error) {
+// cleanOutput deletes the subject's rows from all parts of an output.
+func (w *sweep) cleanOutput(ctx context.Context, spec *model.Spec, p *plan.Plan, o model.Output) error {
 	block := p.Find(o.Block)
 	if block == nil || !slices.ContainsFunc(o.Parts, func(part model.Part) bool { return part.Rows > 0 }) {
-		return 0, nil
+		return nil
 	}
 	filter, count, err := w.filterFor(ctx, spec, p, block, o.URI)
 	finding := &v1.ForgetResponse{Run: spec.ID, Place: o.URI}
-	var mentions int64
+	var rows, mentions int64
 	var seen []string // One replacement updates all parts that have the same digest.
 	for _, part := range o.Parts {
 		if filter == nil || err != nil || part.Rows == 0 {
@@ -158,12 +230,12 @@ func (w *sweep) cleanOutput(ctx context.Context, spec *model.Spec, p *plan.Plan,
 		var n tally
 		n, err = w.cleanPart(ctx, spec, part, filter, slices.Contains(seen, part.Digest))
 		rows, seen = rows+n.Dropped, append(seen, part.Digest)
-		finding.RowsByWords, mentions = finding.RowsByWords+n.byWords, mentions+n.mentioned
+		finding.RowsByWords, mentions = finding.RowsByWords+n.byWords, mentions+n.mentioned+n.Similar
 	}
 	w.record.DeadLettersByWords += finding.RowsByWords
 	*count += rows
 	if err != nil || rows+mentions == 0 {
-		return rows, err
+		return err
 	}
 	var remains []string
 	finding.Rows = rows
@@ -171,11 +243,10 @@ func (w *sweep) cleanOutput(ctx context.Context, spec *model.Spec, p *plan.Plan,
 		remains = append(remains, "the run has published these rows; delete them in the external system")
 	}
 	if mentions > 0 {
-		remains = append(remains, fmt.Sprintf("rows kept because the value is in another column or in a longer text: %d; read them with `runink "+
-			"artifact get %s/%s --open`, and forget those that belong to the person by their key, with --column", mentions, spec.ID, o.Block))
+		remains = append(remains, fmt.Sprintf(keptRowsNote, mentions))
 	}
 	finding.Remains = strings.Join(remains, "; ")
-	return rows, w.send(finding)
+	return w.send(finding)
 }
 
 // filterFor returns the row filter for an output, or nil if the output has nothing to search. It also returns the
@@ -207,12 +278,20 @@ func (w *sweep) cleanPart(ctx context.Context, spec *model.Spec, part model.Part
 }
 
 func (w *sweep) copyBlob(ctx context.Context, digest string, filter rowFilter, onlyCount bool) (tally, *checkpoint.Blob, error) {
-	f, _, err := w.h.Blobs.File(ctx, digest)
+	f, size, err := w.h.Blobs.File(ctx, digest)
 	if err != nil {
 		return tally{}, nil, err
 	}
 	defer f.Close()
-	return w.copyFile(ctx, f, filter, onlyCount)
+	res, clean, err := w.copyFile(ctx, f, filter, onlyCount)
+	if clean != nil {
+		w.noteReplaced(digest, size)
+	}
+	return res, clean, err
+}
+
+func (w *sweep) noteReplaced(digest string, size int64) {
+	w.replacedBlobs = append(w.replacedBlobs, artifacts.Blob{Digest: digest, Size: size, Herds: []string{w.record.Herd}})
 }
 
 // copyFile stores a copy of f without the subject. It counts the matches first, so that a file that does not contain
@@ -237,14 +316,14 @@ func (w *sweep) copyFile(ctx context.Context, f *os.File, filter rowFilter, only
 
 // sinkFilter returns the row filter for a sink, or nil if the sink has no column to search.
 func (w *sweep) sinkFilter(ctx context.Context, req rewrite.Request) rowFilter {
-	req.Subjects, req.Fields = w.Names, slices.Clone(req.Fields)
+	req.Subjects, req.Fields = w.values, slices.Clone(req.Fields)
 	for i := range req.Fields {
 		f := &req.Fields[i]
 		if w.searchesField(*f) {
 			req.Columns = append(req.Columns, f.Name)
 		}
 		if f.PII == plan.RejectedPII { // this column quotes an entire row
-			req.Words, req.Quotes = w.values, append(req.Quotes, f.Name)
+			req.Quotes = append(req.Quotes, f.Name)
 		}
 		f.PII = ""
 	}

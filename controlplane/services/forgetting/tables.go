@@ -3,6 +3,9 @@ package forgetting
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/artifacts"
@@ -29,7 +32,7 @@ type tableFileReplacement struct {
 func replaceTableFile(tx *barn.Tx, _ barn.Meta, p tableFileReplacement) (bool, error) {
 	tx.Audit(map[string]string{"herd": p.Herd, "table": p.Table})
 	err := metastore.ReplaceFile(tx, p.Name, p.Partition, p.Old, p.With)
-	return true, cmp.Or(err, artifacts.Erase(tx, p.Old))
+	return true, cmp.Or(err, artifacts.Erase(tx, p.Old), recordReplacement(tx, replacement{Name: p.Name, Partition: p.Partition, Old: p.Old, With: p.With}))
 }
 
 // searchTables searches all versions of the herd's tables. It must follow the runs, whose commits add files to the tables.
@@ -42,18 +45,17 @@ func (w *sweep) searchTables(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before := w.record.OutputRows
 	for i := range all {
 		failure := errs.Wrap("table "+all[i].Table, w.searchUntilStable(ctx, v, all[i]))
 		if err := w.reportFailure(ctx, "", failure, "repeat the command, or drop the table"); err != nil {
 			return err
 		}
 	}
-	w.foundInTables = w.record.OutputRows > before
 	return nil
 }
 
-// reportLateReaders reports the runs that began during the search, and so may have copied the subject from a table or from the annotations.
+// reportLateReaders reports the runs that began during the search, and so may have copied the subject from a table or from
+// the annotations in which it was found.
 func (w *sweep) reportLateReaders(ctx context.Context) error {
 	v, err := w.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
@@ -64,7 +66,10 @@ func (w *sweep) reportLateReaders(ctx context.Context) error {
 			continue
 		}
 		spec, _, err := model.ReadRun(v, op, id)
-		if err == nil && spec.Herd == w.record.Herd && spec.ReadsTables() {
+		if errors.Is(err, errs.NotFound) {
+			continue
+		}
+		if err == nil && spec.Herd == w.record.Herd && w.readsFoundRows(&spec) {
 			err = w.reportRemaining(id, "", "the run has read a table during the search; repeat the command after it has finished")
 		}
 		if err != nil {
@@ -72,6 +77,11 @@ func (w *sweep) reportLateReaders(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (w *sweep) readsFoundRows(spec *model.Spec) bool {
+	return slices.ContainsFunc(spec.TableReads, func(read model.TableRead) bool { return w.foundInTables[metastore.NameIn(spec.Herd, read.Table).Table] }) ||
+		w.record.Annotations > 0 && slices.ContainsFunc(spec.ConnectorSources, func(source model.Sink) bool { return source.URI == plan.AnnotationsURI })
 }
 
 // searchUntilStable searches a table again if a compaction has copied its rows meanwhile. A later compaction cannot bring
@@ -113,21 +123,26 @@ func (w *sweep) searchTable(ctx context.Context, v barn.View, t *metastore.Table
 		return err
 	}
 	finding, isCleaned := &v1.ForgetResponse{Place: uri}, map[string]bool{}
+	var similar int64
 	for _, g := range groups {
 		filter := w.sinkFilter(ctx, rewrite.Request{Sink: g.schema.Sink(t.Table), Fields: g.schema.WithMarks(marks).Fields})
 		for _, f := range g.files {
 			if filter == nil || f.Rows == 0 || isCleaned[f.Digest] {
 				continue
 			}
-			dropped, err := w.cleanTableFile(ctx, tableFileReplacement{Name: t.Name, Partition: g.partition, Old: f.Digest}, filter)
+			n, err := w.cleanTableFile(ctx, tableFileReplacement{Name: t.Name, Partition: g.partition, Old: f.Digest}, filter)
 			if err != nil {
 				return err
 			}
-			isCleaned[f.Digest], finding.Rows = true, finding.Rows+dropped
-			w.record.OutputRows += dropped
+			isCleaned[f.Digest], finding.Rows = true, finding.Rows+n.Dropped
+			w.record.OutputRows += n.Dropped
+			similar += n.Similar
+			w.foundInTables[t.Table] = w.foundInTables[t.Table] || n.Dropped > 0
 		}
 	}
-	if finding.Rows == 0 {
+	if similar > 0 {
+		finding.Remains = fmt.Sprintf(keptRowsNote, similar)
+	} else if finding.Rows == 0 {
 		return nil
 	}
 	return w.send(finding)
@@ -156,11 +171,11 @@ func fileGroups(v barn.View, t *metastore.Table, history []metastore.Entry) (gro
 }
 
 // cleanTableFile completes and proposes a replacement, if the file has rows to drop.
-func (w *sweep) cleanTableFile(ctx context.Context, r tableFileReplacement, filter rowFilter) (dropped int64, err error) {
+func (w *sweep) cleanTableFile(ctx context.Context, r tableFileReplacement, filter rowFilter) (tally, error) {
 	res, clean, err := w.copyBlob(ctx, r.Old, filter, false)
 	if err == nil && clean != nil {
 		r.With = metastore.File{Digest: clean.Digest, Rows: res.Kept, Bytes: clean.Size}
 		err = w.h.Propose(ctx, cmdReplaceTableFile, r, "", nil)
 	}
-	return res.Dropped, err
+	return res, err
 }

@@ -42,6 +42,9 @@ type tableRead struct {
 
 func recordKey(herd string, number uint64) string { return fmt.Sprintf("%s/%016x", herd, number) }
 
+// LogPrefix returns the prefix of the keys of a herd's records.
+func LogPrefix(herd string) string { return string(records) + herd + "/" }
+
 func register(reg *barn.Registry) {
 	reg.Handle(cmdRecord, 1, barn.JSONHandler(addRecord), barn.Unaudited())
 }

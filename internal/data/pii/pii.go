@@ -7,8 +7,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 )
 
 // The masks that a contract can choose for a column. The default is Redact.
@@ -46,23 +44,4 @@ func Mask(mask, value string, key []byte) string {
 func Subject(value string) string {
 	sum := sha256.Sum256([]byte("runink subject\x00" + strings.ToLower(strings.TrimSpace(value))))
 	return hex.EncodeToString(sum[:12])
-}
-
-// HasWord reports whether text contains one of the values as a whole word, with no adjacent letter or digit. The
-// values must not be empty.
-func HasWord(text string, values []string) bool {
-	inWord := func(r rune, _ int) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
-	for _, value := range values {
-		for from := 0; ; from++ {
-			at := strings.Index(text[from:], value)
-			if at < 0 {
-				break
-			}
-			from += at
-			if !inWord(utf8.DecodeLastRuneInString(text[:from])) && !inWord(utf8.DecodeRuneInString(text[from+len(value):])) {
-				return true
-			}
-		}
-	}
-	return false
 }

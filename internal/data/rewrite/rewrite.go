@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/data/firstrows"
+	"github.com/runink/runink/internal/data/pii"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -43,12 +44,12 @@ type Request struct {
 	KeepTypes bool
 	// MaskKey is the herd's key for the tokenize mask. Without it, such values are redacted.
 	MaskKey []byte
-	// Subjects holds pii.Subject values. A row is omitted if a PII column or one of Columns matches one of them.
-	Subjects []string
+	// A row is omitted if a PII column or one of Columns has one of Subjects: as its value, as a part of a nested value,
+	// or as a word in text.
+	Subjects pii.Subjects
 	Columns  []string
-	// Quotes lists the columns that contain the text of an entire rejected row. A row is also omitted if one of
-	// these columns contains any of Words as a whole word. Words must be in lower case.
-	Words, Quotes []string
+	// Quotes lists the columns that contain the text of an entire rejected row. They are searched too.
+	Quotes []string
 	// MaxRows, if positive, is the maximum number of rows to copy.
 	MaxRows int64
 }
@@ -56,7 +57,8 @@ type Request struct {
 // Result counts the rows of a part.
 type Result struct {
 	Kept, Dropped int64
-	ByWords       int64 // how many of the dropped rows matched Request.Words
+	ByWords       int64 // how many of the dropped rows matched in Request.Quotes
+	Similar       int64 // how many of the kept rows have a subject only as pii.InName
 	// Steps holds the results by block if Request.State is set.
 	Steps map[string]StateCounts
 }

@@ -256,6 +256,11 @@ func (a *Agent) session(ctx context.Context) error {
 			a.Replaces <- m.GetReplaceProgram()
 		case m.GetDesired() != nil:
 			a.apply(m.GetDesired())
+			if generation := m.GetDesired().GetPurge(); generation > 0 { // This agent stores nothing.
+				if _, err := v1.NewForgettingServiceClient(a.API).PurgeNode(ctx, &v1.PurgeNodeRequest{Done: generation}); err != nil {
+					return err
+				}
+			}
 		}
 	}
 }

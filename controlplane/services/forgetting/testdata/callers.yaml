@@ -1,2 +1,5 @@
 ForgettingService/Forget: [admin, operator]
 ForgettingService/List: [admin, operator]
+ForgettingService/Reapply: [operator]
+ForgettingService/PurgeReplica: [control]
+ForgettingService/PurgeNode: [node, control]
