@@ -5,11 +5,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/cmd/runink/admin/backup"
 	"github.com/runink/runink/internal/node/release"
 	"github.com/runink/runink/tools/testenv"
 )
@@ -48,9 +48,12 @@ func TestBackupArtifacts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	backup := filepath.Join(c.home, "prod.barn")
-	c.mustRun("cluster", "snapshot", backup, "--with-artifacts")
-	if _, err := os.Stat(filepath.Join(c.home, "artifacts", strings.TrimPrefix(digest, "sha256:"))); !os.IsNotExist(err) {
+	c.mustRun("cluster", "snapshot", filepath.Join(c.home, "prod.barn"), "--with-artifacts")
+	key, err := backup.ClusterKeys(t.Context(), api, "")("")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(filepath.Join(c.home, key.ArtifactName(digest))); !os.IsNotExist(err) {
 		t.Errorf("the release was saved with the backup: %v", err)
 	}
 	if saved, err := os.ReadDir(filepath.Join(c.home, "artifacts")); err != nil || len(saved) < 2 {

@@ -19,10 +19,10 @@ func newClusterSnapshotCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "snapshot FILE", Short: "Back up the cluster state", Args: exactArgs(1, "FILE"),
 		Long: `Write a backup of the cluster state. With the backup and the recovery key, "runink cluster bootstrap
---from FILE" recovers the cluster on new machines. Secrets in the backup stay encrypted, and the backup
-does not contain the key that decrypts them.
+--from FILE" recovers the cluster on new machines. The backup is encrypted, and only the cluster and
+the recovery key can decrypt it.
 
-The backup also excludes the bundles, inputs and outputs of runs. --with-artifacts copies them
+The backup excludes the bundles, inputs and outputs of runs. --with-artifacts copies them
 incrementally to a directory named artifacts next to the backup, where a restore looks for them.
 
 With --every, take backups periodically until interrupted, adding a timestamp to each file name.`,
@@ -40,6 +40,9 @@ With --every, take backups periodically until interrupted, adding a timestamp to
 				if err != nil {
 					return err
 				}
+				if !taken.IsEncrypted() {
+					eprintLine(c, "This backup is not encrypted, because the cluster has not been upgraded yet.")
+				}
 				err = emitJSON(c, map[string]any{"path": path, "bytes": taken.Size}, func(w io.Writer) {
 					fmt.Fprintf(w, "%s: %s\n", path, units.Size(taken.Size))
 				})
@@ -52,7 +55,7 @@ With --every, take backups periodically until interrupted, adding a timestamp to
 					}
 					return fetchBlob(ctx, c.Client, "", digest, w)
 				}
-				return backup.SaveArtifacts(ctx, path, download, c.ErrOrStderr())
+				return backup.SaveArtifacts(ctx, taken.File, download, c.ErrOrStderr())
 			}
 			if s.Every == 0 {
 				return take(c.args[0])
@@ -92,7 +95,7 @@ when the backup was taken.`,
 			if err != nil {
 				return err
 			}
-			f, err := source.open(c, c.args[0])
+			f, err := source.open(c, c.args[0], backup.ClusterKeys(c.Context(), c.Client, recovery))
 			if err != nil {
 				return err
 			}

@@ -29,12 +29,12 @@ type backupSource struct{ endpoint, region string }
 
 func (s *backupSource) add(c *cobra.Command) { addS3Flags(c, &s.endpoint, &s.region) }
 
-func (s *backupSource) open(c command, uri string) (*backup.File, error) {
+func (s *backupSource) open(c command, uri string, keys backup.Keys) (*backup.File, error) {
 	files, err := flagFiles(c, "ca", "credentials")
 	if err != nil {
 		return nil, err
 	}
-	f, err := backup.Find(c.Context(), backupstore.Access{URI: uri, Endpoint: s.endpoint, Region: s.region, CA: files["ca"], Credentials: files["credentials"]})
+	f, err := backup.Find(c.Context(), backupstore.Access{URI: uri, Endpoint: s.endpoint, Region: s.region, CA: files["ca"], Credentials: files["credentials"]}, keys)
 	if err == nil && path.Base(f.Path) != path.Base(uri) {
 		eprintf(c, "The newest backup is %s.\n", f.Location)
 	}
@@ -61,7 +61,7 @@ func newClusterBackupsSetCmd() *cobra.Command {
 		Use: "set s3://BUCKET/PREFIX|DIRECTORY|off", Short: "Set where and how often the cluster backs itself up", Args: exactArgs(1, "STORE"),
 		Long: `Make the leader back up the state and the artifacts periodically, and wait for the first backup. The
 command replaces all previous settings. A directory must be mounted at the same path on every control
-node. The backups do not contain the recovery key, which you must keep elsewhere.`,
+node. The backups are encrypted, and a recovery needs the recovery key, which you must keep elsewhere.`,
 		Example: `  runink cluster backups set s3://backups/prod --region eu-central-1 --credentials s3.key
   runink cluster backups set /mnt/backups --every 1h --keep 48
   runink cluster backups set off`,

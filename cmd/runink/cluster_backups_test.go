@@ -82,9 +82,12 @@ func recoverFromStore(t *testing.T, store, dir, flags string) {
 	run("doctor --for cluster", `backups +ok`)
 	first.Stop(t)
 	checkNoFileContains(t, dir, key)
+	checkNoFileContains(t, dir, "plan.json") // in the bundle
+	checkNoFileContains(t, dir, id)          // in the state
+	run("cluster snapshot inspect "+store+flags, `runs +1, 1 active`)
 
 	second, bootstrap := boot()
-	run(bootstrap+" --recovery-key "+key+" --from "+store+flags, "Recovered cluster prod")
+	run(bootstrap+" --recovery-key "+key+" --from "+store+flags, "(?s)Recovered cluster prod.*Repeat every `runink forget`")
 	run("ps "+id, id)
 	run("cluster backups now", ` 2 +0 +\S+ +\S+\.barn\n$`)
 	if _, err := cli(t, "", strings.Fields("cluster restore --yes "+store+flags)...); !errors.Is(err, errs.Invalid) || !strings.Contains(errs.HintOf(err), path.Base(saved)) {

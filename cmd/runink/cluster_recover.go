@@ -52,7 +52,7 @@ func (f *recoveryFlags) open(c command) (*bootstrap.Recovery, error) {
 	if key == "" {
 		return nil, missingFlag(op, "--recovery-key").WithHint("use the key printed by `runink cluster bootstrap` or `runink cluster rotate secrets`")
 	}
-	file, err := f.source.open(c, f.file)
+	file, err := f.source.open(c, f.file, backup.RecoveryKeys(key))
 	if err != nil {
 		return nil, err
 	}
@@ -145,10 +145,10 @@ func newClusterSnapshotInspectCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "inspect FILE", Short: "Show the contents of a backup file", Args: exactArgs(1, "FILE"),
 		Long: `Show a backup's age, the recovery key that decrypts it, and the nodes and API keys that it would
-restore. The command does not contact a cluster. FILE may also be a store of automatic backups.`,
+restore. The command needs no cluster and no key. FILE may also be a store of automatic backups.`,
 		Example: "  runink cluster snapshot inspect prod-2026-11-22.barn",
 		RunE: func(c *cobra.Command, args []string) error {
-			f, err := source.open(c, args[0])
+			f, err := source.open(c, args[0], nil)
 			if err != nil {
 				return err
 			}

@@ -17,7 +17,7 @@ import (
 
 // withoutOutputFlag lists the commands that have no -o format flag, because they print a short message or raw data.
 var withoutOutputFlag = map[string]bool{
-	"runink fmt": true, "runink logs": true, "runink join": true, "runink leave": true, "runink artifact get": true,
+	"runink fmt": true, "runink audit export": true, "runink logs": true, "runink join": true, "runink leave": true, "runink artifact get": true,
 	"runink cluster bootstrap": true, "runink cluster remove-member": true, "runink cluster rebuild": true, "runink cluster transfer-leadership": true,
 	"runink cluster export": true, "runink cluster schema": true, "runink cluster restore": true, "runink context add": true, "runink context use": true,
 	"runink node remove": true, "runink node forget": true, "runink node readmit": true, "runink netboot": true, "runink herd delete": true, "runink token revoke": true, "runink apikey revoke": true, "runink secret delete": true, "runink schedule remove": true, "runink notify remove": true,

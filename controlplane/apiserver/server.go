@@ -422,6 +422,11 @@ func (s *server) serve(ctx context.Context, f *bootstrapper) error {
 		s.retryLoop(ctx, "cluster keys", func() error { return s.dropRetiredKeys(ctx) })
 	})
 	wg.Go(func() { s.watchHealth(ctx) })
+	for _, server := range s.host.Servers {
+		if worker, ok := server.(service.BackgroundWorker); ok {
+			wg.Go(func() { worker.Work(ctx) })
+		}
+	}
 	if s.o.ClusterTime != nil {
 		wg.Go(func() { s.compareClocks(ctx) })
 	}

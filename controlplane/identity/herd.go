@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,8 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/feature"
+	"github.com/runink/runink/internal/mapsx"
+	"github.com/runink/runink/internal/units"
 )
 
 // HerdExists reports whether a herd exists. It is for the command handlers of other packages.
@@ -23,9 +26,27 @@ func (h Herd) Quota() *v1.Resources {
 	return &v1.Resources{MilliCpu: h.MilliCPU, Memory: h.Memory, Disk: h.Disk, Named: h.Named}
 }
 
+// describeQuota lists the herd's limits for the audit log.
+func (h Herd) describeQuota() string {
+	var limits []string
+	add := func(name string, limit int64, format func(int64) string) {
+		if limit > 0 {
+			limits = append(limits, name+" "+format(limit))
+		}
+	}
+	add("cpu", h.MilliCPU, units.CPU)
+	add("memory", h.Memory, units.Size)
+	add("disk", h.Disk, units.Size)
+	add("stored", h.StorageQuota, units.Size)
+	for name, limit := range mapsx.Sorted(h.Named) {
+		limits = append(limits, fmt.Sprint(name, " ", limit))
+	}
+	return cmp.Or(strings.Join(limits, ", "), "none")
+}
+
 func (o Options) herdPut(tx *barn.Tx, m barn.Meta, p Herd) (Herd, error) {
 	const op = "put herd"
-	tx.Audit(map[string]string{"herd": p.Name})
+	tx.Audit(map[string]string{"herd": p.Name, "quota": p.describeQuota()})
 	for _, d := range []struct {
 		field string
 		v     int64

@@ -53,6 +53,8 @@ type Host struct {
 	Submissions SubmissionLog
 	// UsedBootKeys has the IDs of the netboot keys that have called this replica, until IdentityService removes them.
 	UsedBootKeys sync.Map
+	// Reads audits reads. Every handler that returns users' data must add to it.
+	Reads ReadLog
 
 	Services Set
 	Policy   Policy

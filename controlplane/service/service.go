@@ -71,3 +71,9 @@ type Leader interface {
 	// the server logs the error and calls it again.
 	Lead(ctx context.Context) error
 }
+
+// BackgroundWorker is implemented by services that run background work on every replica.
+type BackgroundWorker interface {
+	// Work runs until ctx is cancelled, which happens when the server stops.
+	Work(ctx context.Context)
+}

@@ -55,12 +55,18 @@ func TestForgottenValuesLeaveEveryFile(t *testing.T) {
 	m.expect("status [^0]", "sql", "--herd", "dev", "--param", "e="+forgotten, "SELECT (${e} || id)::INT AS n FROM '"+m.write("ids.csv", "id\n1\n")+"'")
 	m.runCLI("delete", sql("--out", "table://dropped", "--param", "e="+forgotten, "SELECT email, id + 7 AS n FROM people WHERE email = ${e}"))
 	m.runCLI("table", "drop", "dropped")
+	m.write("orders.odcs.yaml", ordersContract)
+	m.write("raw.csv", "mail,id\n"+forgotten+",1\nbob@example.org,2")
+	m.runCLI("schedule", "add", m.pipeline("yearly.dsl", `@schedule("0 0 29 2 *")`, `@source("file://raw.csv") @contract("orders.odcs.yaml")`, toOutput))
 	if paths := strings.Join(filesWithMarker(m.dataDir()), " "); !strings.Contains(paths, "/cache/blobs/") || !strings.Contains(paths, "/barn/log/") {
 		t.Fatalf("before the erasure, only these files have the marker: %s", paths)
 	}
 	stateOnly, withArtifacts := filepath.Join(t.TempDir(), "state.barn"), filepath.Join(t.TempDir(), "full.barn")
 	m.runCLI("cluster", "snapshot", stateOnly)
 	m.runCLI("cluster", "snapshot", withArtifacts, "--with-artifacts")
+	if paths := filesWithMarker(filepath.Dir(withArtifacts)); len(paths) > 0 {
+		t.Errorf("these files of the backup are not encrypted: %q", paths)
+	}
 
 	m.expect(" complete .*exit status 0", "forget", forgotten, "--herd", "dev")
 	expectGone("after the erasure")
@@ -71,5 +77,9 @@ func TestForgottenValuesLeaveEveryFile(t *testing.T) {
 		m.expect("later than the backup.* complete .*exit status 0", "cluster", "restore", backup, "--yes")
 		expectGone("after restoring " + filepath.Base(backup))
 	}
+	m.eventually("the record of the download", func() bool {
+		return strings.Contains(m.runCLI("audit", "--action", "read.artifact", "--object", withLiteral, "--since", "1h"), "run="+withLiteral)
+	})
+	m.expect(`"action": ?"forgetting.record".*"action": ?"identity.restored".*exit status 0`, "audit", "export")
 	m.interrupt()
 }

@@ -3,10 +3,11 @@
 //	runink-backups                           shows that the store is the one that the operator has set
 //	<cluster>-<ID>/<number>-<time>.barn      a backup of the state; names sort by age
 //	<cluster>-<ID>/<number>-<time>.artifacts the artifacts that the backup needs, one name per line
-//	<cluster>-<ID>/artifacts/<SHA-256>       shared by the backups in the directory
+//	<cluster>-<ID>/artifacts/<name>          shared by the backups in the directory
 //
 // A directory has the layout that `runink cluster snapshot --with-artifacts` writes. A file appears under its name only
 // when it is complete and has the expected hash. The list is written last, and shows that the state was verified.
+// The state and the artifacts are encrypted; see Key.
 package backupstore
 
 import (
@@ -28,11 +29,6 @@ const (
 	ListSuffix      = ".artifacts"
 	ArtifactsPrefix = "artifacts/"
 )
-
-// ArtifactName returns the name of a blob's file within a directory.
-func ArtifactName(digest string) string {
-	return ArtifactsPrefix + strings.TrimPrefix(digest, "sha256:")
-}
 
 // Store is a tree of files. Its methods are safe for concurrent use, and return when their context ends or the
 // store has stalled for minutes.

@@ -62,7 +62,15 @@ func Audit(entries []*v1.AuditEntry) Table {
 		if outcome.Text == "ok" {
 			outcome.Tone = Good
 		}
-		t.Rows = append(t.Rows, Row{Cells: []Cell{{Text: e.GetAction()}, timeCell(e.GetTime()), {Text: e.GetPrincipal()}, outcome, {Text: strings.Join(details, ", ")}}})
+		t.Rows = append(t.Rows, Row{Cells: []Cell{{Text: e.GetAction()}, timeCell(e.GetTime()), {Text: PrincipalOf(e)}, outcome, {Text: strings.Join(details, ", ")}}})
 	}
 	return t
+}
+
+// PrincipalOf returns the principal of an audit entry, with the name of its API key.
+func PrincipalOf(e *v1.AuditEntry) string {
+	if e.GetPrincipalName() == "" {
+		return e.GetPrincipal()
+	}
+	return e.GetPrincipal() + " (" + e.GetPrincipalName() + ")"
 }

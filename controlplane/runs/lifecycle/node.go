@@ -3,7 +3,6 @@ package lifecycle
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -240,7 +239,10 @@ type DrainRequest struct {
 }
 
 func (h Hooks) nodeDrain(tx *barn.Tx, m barn.Meta, p DrainRequest) (none, error) {
-	audited := map[string]string{"node": p.Node, "drain": fmt.Sprint(p.Drain), "reason": p.Reason}
+	audited := map[string]string{"node": p.Node, "action": "resume"}
+	if p.Drain {
+		audited["action"], audited["reason"] = "drain", p.Reason
+	}
 	if p.Down {
 		audited["down"] = "true"
 	}

@@ -2,12 +2,14 @@ package lifecycle
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/runs/metastore"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicesx"
 )
 
 // Submission is the payload of CmdSubmit.
@@ -27,6 +29,9 @@ func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p Submission) (Submitted, error)
 	s := &p.Spec
 	s.Submitted, s.Owner = m.Time, m.Principal
 	tx.Audit(map[string]string{"run": s.ID, "herd": s.Herd, "bundle": s.BundleDigest})
+	if len(s.TableReads) > 0 {
+		tx.Audit(map[string]string{"reads": strings.Join(slicesx.Map(s.TableReads, func(r model.TableRead) string { return r.URI() }), " ")})
+	}
 	if err := cmp.Or(admission.Check(h.Directory, tx, s), CheckResume(tx, s)); err != nil {
 		return Submitted{}, err
 	}

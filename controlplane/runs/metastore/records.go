@@ -3,6 +3,7 @@ package metastore
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/runink/runink/controlplane/artifacts"
@@ -37,6 +38,13 @@ func (n Name) versionKey(number int) string { return fmt.Sprintf("%s/%010d", n.k
 
 // owner is the name under which the table references its files.
 func (n Name) owner() string { return "table " + n.key() }
+
+// OwnedBy returns the table that one of the results of artifacts.Referrers stands for, if it is a table.
+func OwnedBy(referrer string) (Name, bool) {
+	key, isTable := strings.CutPrefix(referrer, "table ")
+	herd, name, _ := strings.Cut(key, "/")
+	return Name{herd, name}, isTable
+}
 
 // Exists reports whether the herd has the table.
 func (n Name) Exists(r barn.Reader) bool {

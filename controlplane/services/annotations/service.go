@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -116,6 +117,9 @@ func (s *server) List(ctx context.Context, req *v1.ListAnnotationsRequest) (*v1.
 		if err := identity.RequireHerd(v, opList, herd); err != nil {
 			return nil, err
 		}
+	}
+	for _, herd := range f.herds {
+		s.h.Reads.Add(ctx, service.Read{Herd: herd, Kind: "annotations", Object: "annotations", Masked: slices.Contains(f.masked, herd)})
 	}
 	stores, err := s.stores(v)
 	if err != nil {

@@ -61,6 +61,59 @@ func readBack(ctx context.Context, store backupstore.Store, name, wantHash strin
 	return loadErr
 }
 
+// readArtifact passes the decrypted content of a blob's file to load.
+func readArtifact(ctx context.Context, folder backupstore.Store, key backupstore.Key, digest string, load func(io.Reader) error) error {
+	f, err := folder.Open(ctx, key.ArtifactName(digest))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	content, err := key.Decrypt(f)
+	if err != nil {
+		return err
+	}
+	return load(content)
+}
+
+func verifyArtifact(ctx context.Context, folder backupstore.Store, key backupstore.Key, digest string) error {
+	return readArtifact(ctx, folder, key, digest, func(content io.Reader) error {
+		o, err := objectOf(key.ArtifactName(digest), content)
+		if err == nil && "sha256:"+o.SHA256 != digest {
+			return errs.E(errs.Corrupt, "verify backup", "%s differs from what was written", o.Name).WithHint("check the disks of the store")
+		}
+		return err
+	})
+}
+
+// objectOf reads content to measure it.
+func objectOf(name string, content io.Reader) (bucket.Object, error) {
+	sum := sha256.New()
+	size, err := io.Copy(sum, content)
+	return bucket.Object{Name: name, Size: size, SHA256: hex.EncodeToString(sum.Sum(nil))}, err
+}
+
+// putEncrypted encrypts content twice, first for its hash. A temporary file would prevent backups of a full disk. stream must
+// pass the same bytes to its argument each time.
+func (r *round) putEncrypted(ctx context.Context, name string, h backupstore.Header, stream func(func(io.Reader) error) error) (o bucket.Object, _ error) {
+	encrypt := r.key.Encrypter(h)
+	pass := func(consume func(io.Reader) error) error {
+		return stream(func(content io.Reader) error {
+			encrypted, err := encrypt(content)
+			if err != nil {
+				return err
+			}
+			return consume(encrypted)
+		})
+	}
+	if err := pass(func(encrypted io.Reader) (err error) {
+		o, err = objectOf(name, encrypted)
+		return err
+	}); err != nil {
+		return o, err
+	}
+	return o, pass(func(encrypted io.Reader) error { return r.store(r.Folder).Put(ctx, o, encrypted) })
+}
+
 // stat checks that a path exists. All callers share one system call, because each would block a thread while NFS is down.
 func (s *server) stat(ctx context.Context, path string, timeout time.Duration) (err error) {
 	select {

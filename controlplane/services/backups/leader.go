@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/retry"
 )
 
@@ -68,6 +69,7 @@ type round struct {
 	view    barn.View
 	cluster identity.Cluster
 	keys    bucket.Keys
+	key     backupstore.Key
 
 	failedReadTime atomic.Int64 // nanoseconds spent on artifacts that were unavailable
 }
@@ -102,6 +104,13 @@ func (s *server) newRound(v barn.View) (r *round, err error) {
 	r = &round{server: s, view: v}
 	if r.state, err = readState(v); err != nil || !r.isOn() {
 		return r, err
+	}
+	if v.Has(feature.EncryptedBackups) {
+		kek, err := s.h.Keys.Sealing(v)
+		if err != nil {
+			return r, err
+		}
+		r.key = backupstore.KeyOf(kek)
 	}
 	if r.cluster, _, err = identity.ReadCluster(v); err != nil || r.Location.Dir != "" {
 		return r, err
@@ -181,21 +190,25 @@ func (r *round) replaceLost(ctx context.Context) error {
 }
 
 // replace copies an artifact from the backups into the cluster.
-func (r *round) replace(ctx context.Context, blob artifacts.Blob) error {
-	from := func(folder string) error {
-		f, err := r.store(folder).Open(ctx, backupstore.ArtifactName(blob.Digest))
-		if err != nil {
+func (r *round) replace(ctx context.Context, blob artifacts.Blob) (err error) {
+	from := func(folder string, key backupstore.Key) error {
+		return readArtifact(ctx, r.store(folder), key, blob.Digest, func(content io.Reader) error {
+			err := r.h.Blobs.Replace(ctx, blob, content)
+			if errors.Is(err, errs.Invalid) {
+				return errs.E(errs.Corrupt, "replace artifact", "the backup of %s has the wrong size", blob.Digest)
+			}
 			return err
-		}
-		defer f.Close()
-		if err = r.h.Blobs.Replace(ctx, blob, f); errors.Is(err, errs.Invalid) {
-			return errs.E(errs.Corrupt, "replace artifact", "the backup of %s has the wrong size", blob.Digest)
-		}
-		return err
+		})
 	}
-	err := from(r.Folder)
-	if isDamage(err) && r.FormerFolder != "" {
-		return from(r.FormerFolder)
+	for _, folder := range []string{r.Folder, r.FormerFolder} {
+		for _, key := range []backupstore.Key{r.key, {}} { // The only copy may be from before the upgrade.
+			if folder == "" {
+				continue
+			}
+			if err = from(folder, key); !isDamage(err) {
+				return err
+			}
+		}
 	}
 	return err
 }

@@ -23,7 +23,7 @@ func (r *round) prune(ctx context.Context, files []string, blobs []artifacts.Blo
 	folder := r.store(r.Folder)
 	needed := map[string]bool{}
 	for _, blob := range blobs {
-		needed[backupstore.ArtifactName(blob.Digest)] = true
+		needed[r.key.ArtifactName(blob.Digest)] = true
 	}
 	var listErr error
 	for _, b := range st.Backups {

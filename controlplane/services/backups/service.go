@@ -46,9 +46,10 @@ func Service(allowed func(barn.View) error) service.Definition {
 		Desc: &v1.BackupService_ServiceDesc,
 		REST: v1.RegisterBackupServiceHandler,
 		Rules: map[string]service.Rule{
-			v1.BackupService_Set_FullMethodName:   operators,
-			v1.BackupService_Get_FullMethodName:   operators,
-			v1.BackupService_Start_FullMethodName: operators,
+			v1.BackupService_Set_FullMethodName:    operators,
+			v1.BackupService_Get_FullMethodName:    operators,
+			v1.BackupService_Start_FullMethodName:  operators,
+			v1.BackupService_GetKey_FullMethodName: {Allow: operators.Allow, Route: service.ToAny}, // A backup can be taken without a leader.
 		},
 		New:        func(h *service.Host, _ *runs.Manager) any { return &server{h: h, allowed: allowed} },
 		Commands:   register,
@@ -63,6 +64,26 @@ type server struct {
 	allowed func(barn.View) error
 	client  bucket.Client
 	stats   singleflight.Group // by path
+}
+
+// GetKey implements BackupService.
+func (s *server) GetKey(ctx context.Context, req *v1.GetBackupKeyRequest) (*v1.BackupKey, error) {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	kek, err := s.h.Keys.Sealing(v)
+	if id := req.GetRecoveryKeyId(); id != "" {
+		if kek, err = s.h.Keys.Key(id); err != nil {
+			return nil, errs.E(errs.NotFound, "get backup key", "the cluster does not have recovery key %s", id).WithField("recovery_key_id")
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	key := backupstore.KeyOf(kek)
+	s.h.Reads.Add(ctx, service.Read{Kind: "backup", Object: "key " + key.ID})
+	return &v1.BackupKey{RecoveryKeyId: key.ID, Secret: key.Secret}, nil
 }
 
 // Set implements BackupService.

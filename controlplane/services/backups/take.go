@@ -1,13 +1,11 @@
 package backups
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -98,7 +96,7 @@ func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string, bl
 	g, copyCtx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentCopies)
 	for i, blob := range blobs {
-		name := backupstore.ArtifactName(blob.Digest)
+		name := r.key.ArtifactName(blob.Digest)
 		_, exists := slices.BinarySearch(files, name)
 		if exists && verified[name] && !strings.HasPrefix(name, sample) {
 			continue
@@ -118,7 +116,7 @@ func (r *round) saveArtifacts(ctx context.Context, b *backup, files []string, bl
 	var list strings.Builder
 	for i, blob := range blobs {
 		if lacking[i] == nil {
-			list.WriteString(backupstore.ArtifactName(blob.Digest) + "\n")
+			list.WriteString(r.key.ArtifactName(blob.Digest) + "\n")
 		} else if len(artifacts.Referrers(r.view, blob.Digest)) > 0 {
 			b.Lost++
 			if errors.Is(lacking[i], errUnavailable) {
@@ -139,42 +137,46 @@ func (r *round) saveArtifact(ctx context.Context, blob artifacts.Blob, exists bo
 		return err
 	}
 	folder := r.store(r.Folder)
-	name := backupstore.ArtifactName(blob.Digest)
-	o := bucket.Object{Name: name, Size: blob.Size, SHA256: path.Base(name)}
 	if exists {
-		if err := readBack(ctx, folder, name, o.SHA256, nil); !isDamage(err) {
+		if err := verifyArtifact(ctx, folder, r.key, blob.Digest); !isDamage(err) {
 			return err
 		}
 		r.h.Log.Warn("an artifact in the backup store is damaged; copying it again", "digest", blob.Digest)
 	}
-	err := r.copyBlob(ctx, blob, o)
+	err := r.copyBlob(ctx, blob)
 	if errors.Is(err, errLost) {
 		if err := r.replace(ctx, blob); err != nil {
 			r.h.Log.Warn("cannot replace a lost artifact from the backups", "digest", blob.Digest, "err", err)
 			return errLost
 		}
-		err = r.copyBlob(ctx, blob, o)
+		err = r.copyBlob(ctx, blob)
 	}
 	if err != nil {
 		return err
 	}
-	return readBack(ctx, folder, name, o.SHA256, nil)
+	return verifyArtifact(ctx, folder, r.key, blob.Digest)
 }
 
 // copyBlob tells a failure to read the blob, which must not prevent the backup, from a failure of the store.
-func (r *round) copyBlob(ctx context.Context, blob artifacts.Blob, o bucket.Object) error {
+func (r *round) copyBlob(ctx context.Context, blob artifacts.Blob) error {
 	if time.Duration(r.failedReadTime.Load()) > maxFailedReadTime {
 		return errUnavailable
 	}
 	began := time.Now()
-	content, _, readErr := r.h.Blobs.Read(ctx, blob.Digest, 0, false)
-	if readErr == nil {
-		defer content.Close()
-		source := bucket.Check(content, o.Size, o.SHA256)
-		err := r.store(r.Folder).Put(ctx, o, source)
-		if readErr = source.Err(); readErr == nil {
+	var readErr error
+	_, err := r.putEncrypted(ctx, r.key.ArtifactName(blob.Digest), backupstore.Header{}, func(consume func(io.Reader) error) error {
+		content, _, err := r.h.Blobs.Read(ctx, blob.Digest, 0, false)
+		if readErr = err; err != nil {
 			return err
 		}
+		defer content.Close()
+		source := bucket.Check(content, blob.Size, strings.TrimPrefix(blob.Digest, "sha256:"))
+		err = consume(source)
+		readErr = source.Err()
+		return cmp.Or(readErr, err)
+	})
+	if readErr == nil {
+		return err
 	}
 	if isDamage(readErr) {
 		return errLost
@@ -184,21 +186,16 @@ func (r *round) copyBlob(ctx context.Context, blob artifacts.Blob, o bucket.Obje
 	return errUnavailable
 }
 
-// saveState encodes the state twice, first for its hash. A temporary file would prevent backups of a full disk.
 func (r *round) saveState(ctx context.Context, name string) (size int64, _ error) {
-	sum := sha256.New()
-	if err := r.streamState(ctx, func(content io.Reader) (err error) {
-		size, err = io.Copy(sum, content)
-		return err
-	}); err != nil {
+	header, err := HeaderOf(r.view, r.key)
+	if err != nil {
 		return 0, err
 	}
-	folder := r.store(r.Folder)
-	o := bucket.Object{Name: name, Size: size, SHA256: hex.EncodeToString(sum.Sum(nil))}
-	if err := r.streamState(ctx, func(content io.Reader) error { return folder.Put(ctx, o, content) }); err != nil {
+	o, err := r.putEncrypted(ctx, name, header, func(consume func(io.Reader) error) error { return r.streamState(ctx, consume) })
+	if err != nil {
 		return 0, err
 	}
-	return size, readBack(ctx, folder, name, o.SHA256, r.loadState)
+	return o.Size, readBack(ctx, r.store(r.Folder), name, o.SHA256, r.loadState)
 }
 
 func (r *round) streamState(ctx context.Context, consume func(io.Reader) error) error {
@@ -211,7 +208,11 @@ func (r *round) streamState(ctx context.Context, consume func(io.Reader) error) 
 }
 
 // loadState loads a backup as a restore does, and opens one of its secrets.
-func (r *round) loadState(content io.Reader) error {
+func (r *round) loadState(file io.Reader) error {
+	content, err := r.key.Decrypt(file)
+	if err != nil {
+		return err
+	}
 	loaded, err := barn.ReadBackup(content)
 	if err != nil {
 		return err

@@ -285,6 +285,9 @@ func (s *server) Download(req *v1.DownloadBlobRequest, stream grpc.ServerStreami
 	if err != nil {
 		return err
 	}
+	if err := s.auditDownload(ctx, req, hidden); err != nil {
+		return err
+	}
 	if len(hidden.Columns) > 0 {
 		return s.sendMasked(req, hidden, stream)
 	}

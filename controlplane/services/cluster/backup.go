@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/trust/seal"
 )
@@ -46,6 +48,7 @@ func (s *server) snapshot(req *v1.SnapshotRequest, stream grpc.ServerStreamingSe
 	if err := CheckBackupAllowed(v); err != nil {
 		return err
 	}
+	s.h.Reads.Add(ctx, service.Read{Kind: "backup", Object: "state"})
 	err = v.Backup(ctx, service.ChunkWriter(func(p []byte) error {
 		return stream.Send(&v1.SnapshotChunk{Data: p})
 	}))
@@ -81,8 +84,6 @@ func (s *server) Restore(stream grpc.ClientStreamingServer[v1.RestoreChunk, v1.R
 	if len(first.GetRequestId()) < 8 { // only the first message carries the request ID
 		return errs.E(errs.Invalid, "restore", "must be at least 8 characters long").WithField("request_id").WithHint("use a new request ID for each request")
 	}
-	// A restore also rolls the audit log back to the snapshot, so the audit record of the restore itself is written
-	// after the snapshot has been loaded.
 	record, err := json.Marshal(identity.Restored{By: h.Node})
 	if err != nil {
 		return errs.E(errs.Internal, "encode "+identity.CmdRestored, "%w", err)
@@ -94,13 +95,20 @@ func (s *server) Restore(stream grpc.ClientStreamingServer[v1.RestoreChunk, v1.R
 			return errs.E(errs.Internal, "restore", "%w", err)
 		}
 	}
-	result, err := h.Barn.Restore(ctx, &chunkReader{head: first.GetData(), recv: func() ([]byte, error) {
+	content, err := s.decrypt(&chunkReader{head: first.GetData(), recv: func() ([]byte, error) {
 		m, err := stream.Recv()
 		return m.GetData(), err
-	}}, barn.Command{
+	}}, first.GetRecoveryKey())
+	if err != nil {
+		return err
+	}
+	result, err := h.Barn.Restore(ctx, content, barn.Command{
 		Kind: identity.CmdRestored, Version: 1, Payload: record, Principal: service.CallerOf(ctx).String(),
 		RequestID: first.GetRequestId(), Request: request, Time: time.Now(),
 	}, func(backup *barn.Tx, current barn.View) error {
+		if !first.GetFoundedFrom() {
+			backup.KeepAudit(current)
+		}
 		m := barn.Meta{Index: backup.Index(), Principal: service.CallerOf(ctx).String(), Time: time.Now()}
 		if err := h.Services.FromBackup(backup); err != nil {
 			return err
@@ -132,6 +140,23 @@ func (s *server) Restore(stream grpc.ClientStreamingServer[v1.RestoreChunk, v1.R
 		return err
 	}
 	return stream.SendAndClose(&v1.RestoreResponse{Index: result.Index})
+}
+
+// decrypt returns the content of a backup, which need not be encrypted.
+func (s *server) decrypt(file io.Reader, recoveryKey string) (io.Reader, error) {
+	r := bufio.NewReader(file)
+	header, err := backupstore.ReadHeader(r)
+	if err != nil || header == nil {
+		return r, err
+	}
+	if kek, err := s.h.Keys.Key(header.KeyID); err == nil {
+		return backupstore.KeyOf(kek).Content(header, r)
+	}
+	key, err := backupstore.RecoveryKey(header.KeyID, recoveryKey)
+	if err != nil {
+		return nil, err
+	}
+	return key.Content(header, r)
 }
 
 // chunkReader adapts a stream of messages to an io.Reader.

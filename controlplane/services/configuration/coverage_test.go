@@ -49,7 +49,7 @@ var notConfiguration = map[string]string{
 	"it installs a certificate or opens an ACME account, which a diff must not do": "ClusterService/SetAddress",
 	"it starts a migration of data": "ArtifactService/SetStore AnnotationService/SetStore",
 	"it refers to uploaded files":   "SystemService/Put SystemService/Delete SystemService/PutExtension SystemService/DeleteExtension",
-	"it changes data or usage, and not a setting": "ForgettingService/Forget CatalogService/Delete CatalogService/SetTerm AnnotationService/Delete " +
+	"it changes data or usage, and not a setting": "ForgettingService/Forget ForgettingService/Reapply CatalogService/Delete CatalogService/SetTerm AnnotationService/Delete " +
 		"RunService/Delete StreamService/Delete StreamService/Release SiteService/ImportUsage TableService/Drop",
 }
 

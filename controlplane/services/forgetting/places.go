@@ -22,7 +22,7 @@ type place struct {
 }
 
 // places lists every place. An erasure is complete only if all erasers have run, and none has reported anything as
-// remaining. Code that stores users' data anywhere else must add a line here, and to docs/data/personal-data.md.
+// remaining. Code that stores users' data anywhere else must add a line here, and to docs/data/erasure.md.
 //
 // The order follows the data: a stream moves rows from its state to its outputs, and the commit of a run adds files to
 // tables and annotations. In another order, a row could move between two searches and be missed. The erasers after
@@ -40,7 +40,7 @@ func places() []place {
 		{name: "messages of runs", erase: eachRun((*sweep).eraseMessages), needs: feature.Erasure},
 		{name: "logs", erase: eachRun((*sweep).eraseLogs), needs: feature.Erasure},
 		{name: "query log", erase: (*sweep).eraseQueryLog, needs: feature.Erasure},
-		{name: "schedules", erase: (*sweep).reportSchedules},
+		{name: "schedules", erase: (*sweep).searchSchedules, needs: feature.Erasure},
 		{name: "names of datasets and columns, and views", erase: (*sweep).reportNames},
 		{name: "unused blobs", erase: (*sweep).eraseUnusedBlobs, needs: feature.Erasure},
 		{name: "files of nodes", erase: (*sweep).purgeNodes, needs: feature.Erasure},

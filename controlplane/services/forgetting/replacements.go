@@ -16,10 +16,12 @@ import (
 // once. The other people's rows then stay readable even if the backup has no artifacts, and the subject's rows never return.
 const replacements barn.Table[replacement] = "/replacedblob/"
 
-// replacement describes a file of a table if Table is set, a part of a run's output if Block is set, and else a run's bundle.
+// replacement describes a file of a table if Table is set, and an input of a schedule if Schedule is set. Otherwise it
+// describes a part of a run's output if Block is set, and else the run's bundle.
 type replacement struct {
 	metastore.Name
 	Partition string         `json:"partition,omitempty"`
+	Schedule  string         `json:"schedule,omitempty"`
 	Run       string         `json:"run,omitempty"`
 	Block     string         `json:"block,omitempty"`
 	Old       string         `json:"old"`
@@ -27,7 +29,7 @@ type replacement struct {
 }
 
 func (r replacement) key(digest string) string {
-	return r.Herd + "/" + governance.Hash(r.Table, r.Partition, r.Run, r.Block) + "/" + digest
+	return r.Herd + "/" + governance.Hash(r.Table, r.Partition, r.Schedule, r.Run, r.Block) + "/" + digest
 }
 
 func recordReplacement(tx *barn.Tx, r replacement) error {
@@ -75,14 +77,17 @@ func dropUselessReplacements(tx *barn.Tx) error {
 
 // replaceIn applies a replacement to a backup that is being restored, if that has the old file.
 func (r replacement) replaceIn(backup *barn.Tx, current barn.View) error {
-	if !artifacts.IsReferencedBy(backup, r.Old, r.Run) && !r.HasFile(backup, r.Old) {
-		return nil
+	if _, hasOld, err := artifacts.Lookup(backup, r.Old); err != nil || !hasOld {
+		return err
 	}
 	isStored, err := artifacts.Keep(backup, current, r.With.Digest, r.Herd)
 	if err != nil || !isStored {
 		return err
 	}
 	switch {
+	case r.Schedule != "":
+		err = replaceInput(backup, r)
+	case !artifacts.IsReferencedBy(backup, r.Old, r.Run) && !r.HasFile(backup, r.Old):
 	case r.Table != "":
 		err = metastore.ReplaceFile(backup, r.Name, r.Partition, r.Old, r.With)
 	case r.Block != "":

@@ -85,6 +85,7 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 	since := barn.Since(feature.Erasure.Version())
 	reg.Handle(cmdSubject, 1, barn.JSONAction(storeSubject), since, barn.Unaudited())
 	reg.Handle(cmdStripRun, 1, barn.JSONAction(stripRun), since)
+	reg.Handle(cmdReplaceInput, 1, barn.JSONAction(replaceInput), since)
 	reg.Handle(cmdRedact, 1, barn.JSONAction(redactRecord), since)
 	reg.Handle(cmdPurge, 1, barn.JSONHandler(beginPurge), since)
 	reg.Handle(cmdPurged, 1, barn.JSONAction(endPurge), since, barn.Unaudited())

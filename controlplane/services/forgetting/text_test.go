@@ -1,12 +1,14 @@
 package forgetting
 
 import (
+	"os"
 	"strings"
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/data/pii"
+	"github.com/runink/runink/internal/plan"
 )
 
 func TestEscapedValuesAreFound(t *testing.T) {
@@ -39,5 +41,23 @@ func TestLateReadersOfOtherTablesAreIgnored(t *testing.T) {
 		if got := w.readsFoundRows(&model.Spec{Herd: "h", TableReads: []model.TableRead{{Table: table}}}); got != want {
 			t.Errorf("a reader of %s is reported: %t, want %t", table, got, want)
 		}
+	}
+}
+
+func TestScheduledCSVKeepsOtherRowsExactly(t *testing.T) {
+	fields := []plan.Field{{Name: "email", Type: "string", PII: "email"}, {Name: "note", Type: "string"}}
+	filter := newSubject(pii.NewSubjects(nil, "ann@example.org"), nil).csvFilter(fields)
+	const header, bob, about = "Note;EMail\r\n", "\"two\nlines\";bob@example.org\r\n", "knows ann@example.org;cy@example.org"
+	file, err := os.CreateTemp(t.TempDir(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if _, err := file.WriteString(header + "a;ann@example.org\r\n" + bob + "\"b\nc\";Ann <ann@example.org>\r\n" + about); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if n, err := filter(file, &out); err != nil || n.Dropped != 2 || n.mentioned != 1 || out.String() != header+bob+about {
+		t.Errorf("got %+v and %q: %v", n, out.String(), err)
 	}
 }

@@ -39,7 +39,7 @@ func keysMentioning(c *inprocess.Cluster, name string) (keys []string) {
 		c.T.Fatal(err)
 	}
 	state.Range("/", func(key string, v barn.Value) bool {
-		if !strings.HasPrefix(key, "/audit/") && strings.Contains(key+string(v.Data), name) {
+		if !strings.HasPrefix(key, "/audit/") && !strings.HasPrefix(key, "/readlog/") && strings.Contains(key+string(v.Data), name) {
 			keys = append(keys, key)
 		}
 		return true

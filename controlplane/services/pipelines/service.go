@@ -159,8 +159,12 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainRunRequest) (*v1.Ex
 }
 
 func (s *server) Logs(req *v1.RunLogsRequest, stream grpc.ServerStreamingServer[v1.RunLogChunk]) error {
-	if _, err := s.authorizedView(stream.Context(), v1.Consistency_CONSISTENCY_LINEARIZABLE, req.Id); err != nil {
+	v, err := s.authorizedView(stream.Context(), v1.Consistency_CONSISTENCY_LINEARIZABLE, req.Id)
+	if err != nil {
 		return err
+	}
+	if herd, err := s.runs.HerdOf(v, req.Id); err == nil { // Otherwise Logs reports the error.
+		s.h.Reads.Add(stream.Context(), service.Read{Herd: herd, Kind: "log", Object: "log", Run: req.Id})
 	}
 	return s.runs.Logs(stream.Context(), req, stream.Send)
 }

@@ -122,6 +122,7 @@ func (s *server) Resolve(ctx context.Context, req *v1.ResolveQueryRequest) (*v1.
 		}
 		out.Tables = append(out.Tables, t)
 		r.Tables = append(r.Tables, tableRead{Name: t.Name, Version: int(t.Version), Masked: t.Masks != ""})
+		s.h.Reads.Add(ctx, service.Read{Herd: req.GetHerd(), Kind: "table", Object: plan.TableScheme + t.Name, Masked: t.Masks != ""})
 	}
 	return out, s.h.Propose(ctx, cmdRecord, r, req.GetRequestId(), &out.Query)
 }

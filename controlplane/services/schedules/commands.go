@@ -1,6 +1,8 @@
 package schedules
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/runink/runink/controlplane/artifacts"
@@ -125,6 +127,29 @@ func updateRefs(tx *barn.Tx, s *Schedule, ref func(tx *barn.Tx, digest, owner st
 	for _, d := range s.blobs() {
 		ref(tx, d, "schedule "+s.Herd+"/"+s.Name)
 	}
+}
+
+// ReplaceInput puts a registered blob in the place of a schedule's input, without making any partition stale. It is for command
+// handlers.
+//
+// Errors: NotFound; Conflict if the source no longer reads the old blob.
+func ReplaceInput(tx *barn.Tx, herd, name, old string, with Input) error {
+	const op = "replace input of schedule"
+	s, err := Read(tx, op, herd, name)
+	if err != nil {
+		return err
+	}
+	if _, isStored, err := artifacts.Lookup(tx, with.Digest); err != nil || !isStored {
+		return cmp.Or(err, error(errs.E(errs.NotFound, op, "%s is not stored", with.Digest)))
+	}
+	i := slices.IndexFunc(s.Inputs, func(in Input) bool { return in.Block == with.Block && in.Digest == old })
+	if i < 0 {
+		return errs.E(errs.Conflict, op, "schedule %s has changed", name)
+	}
+	updateRefs(tx, &s, artifacts.Unref)
+	s.Inputs[i].Digest, s.Inputs[i].Size = with.Digest, with.Size
+	updateRefs(tx, &s, artifacts.Ref)
+	return store(tx, &s)
 }
 
 func pause(s *Schedule, m barn.Meta, _ change) { s.Paused, s.Changed = true, m.Time }

@@ -154,7 +154,7 @@ func restoreHistory(ctx context.Context, c *devcluster.Cluster, dir string, task
 	if _, err := c.CLI.Run(ctx, "cluster", "snapshot", small); err != nil {
 		return 0, err
 	}
-	err := extendBackup(ctx, small, large, func(s *barn.Barn, _ []keyValue) (err error) {
+	err := extendBackup(ctx, c, small, large, func(s *barn.Barn, _ []keyValue) (err error) {
 		for block := uint64(0); err == nil && block < uint64(tasks/historyBlockRows); block++ {
 			_, err = s.Propose(ctx, barn.Command{Kind: historyCommand, Version: 1, Payload: binary.BigEndian.AppendUint64(nil, block), Time: time.Now()})
 		}

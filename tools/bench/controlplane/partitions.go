@@ -135,7 +135,7 @@ func copyFirstPartition(ctx context.Context, b *measure.Bench, c *devcluster.Clu
 	if _, err := c.CLI.Run(ctx, "cluster", "snapshot", original); err != nil {
 		return err
 	}
-	err := extendBackup(ctx, original, extended, func(s *barn.Barn, all []keyValue) error {
+	err := extendBackup(ctx, c, original, extended, func(s *barn.Barn, all []keyValue) error {
 		var copies []keyValue
 		for _, p := range all {
 			for n := 1; n < total && strings.HasSuffix(p.Key, "/"+hourName(0)); n++ {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/runink/runink/cmd/runink/admin/backup"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/procmem"
 	"github.com/runink/runink/tools/bench/devcluster"
@@ -101,7 +102,7 @@ func storeRuns(ctx context.Context, b *measure.Bench, runs int) (content []byte,
 	if err != nil {
 		return nil, err
 	}
-	if content, err = copyRun(ctx, originalBackup, strings.TrimSpace(string(id)), runs, extendedBackup); err != nil {
+	if content, err = copyRun(ctx, c, originalBackup, strings.TrimSpace(string(id)), runs, extendedBackup); err != nil {
 		return nil, fmt.Errorf("copy run: %w", err)
 	}
 	_, err = c.CLI.Run(ctx, "cluster", "restore", extendedBackup, "--yes")
@@ -115,8 +116,8 @@ type keyValue struct {
 
 // copyRun copies the backup file src to dst, adding the given number of copies of one run. It returns that run's
 // keys and values, concatenated.
-func copyRun(ctx context.Context, src, run string, copies int, dst string) (content []byte, err error) {
-	err = extendBackup(ctx, src, dst, func(s *barn.Barn, all []keyValue) error {
+func copyRun(ctx context.Context, c *devcluster.Cluster, src, run string, copies int, dst string) (content []byte, err error) {
+	err = extendBackup(ctx, c, src, dst, func(s *barn.Barn, all []keyValue) error {
 		var runPairs []keyValue
 		for _, p := range all {
 			if strings.Contains(p.Key, run) {
@@ -146,16 +147,12 @@ func copyRun(ctx context.Context, src, run string, copies int, dst string) (cont
 }
 
 // extendBackup reads the backup file src, calls extend to add to its state, and writes the result to dst.
-func extendBackup(ctx context.Context, src, dst string, extend func(s *barn.Barn, existing []keyValue) error) (err error) {
-	f, err := os.Open(src)
+func extendBackup(ctx context.Context, c *devcluster.Cluster, src, dst string, extend func(s *barn.Barn, existing []keyValue) error) (err error) {
+	f, err := backup.Open(src, backup.ClusterKeys(ctx, c.API, ""))
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	v, err := barn.ReadBackup(f)
-	if err != nil {
-		return err
-	}
+	v := f.State
 	var all []keyValue
 	v.Range("/", func(key string, val barn.Value) bool {
 		if !strings.HasPrefix(key, "/audit/") { // only Barn itself may write audit keys

@@ -1,9 +1,11 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -48,21 +50,55 @@ func (c *cluster) awaitBackup() *v1.StoredBackup {
 		return err
 	})
 	for _, b := range st.Backups[max(0, len(st.Backups)-keptBackups+1):] { // The oldest may be expiring.
-		f, err := backup.Open(b.Uri)
+		key, isKnown := c.backupKey(b)
+		if !isKnown {
+			continue
+		}
+		f, err := backup.Open(b.Uri, func(string) (backupstore.Key, error) { return key, nil })
 		c.must(err)
 		blobs, err := artifacts.BlobsToBackUp(f.State)
 		c.must(err)
 		for _, blob := range blobs {
 			if b.LostArtifacts == 0 && len(artifacts.Referrers(f.State, blob.Digest)) > 0 {
-				c.must(checkBlobFile(savedArtifact(b, blob.Digest)))
+				c.must(c.checkSavedArtifact(b, blob.Digest))
 			}
 		}
 	}
 	return st.Backups[len(st.Backups)-1]
 }
 
-func savedArtifact(b *v1.StoredBackup, digest string) string {
-	return filepath.Join(filepath.Dir(b.Uri), backupstore.ArtifactName(digest))
+// backupKey returns false if the cluster has dropped the backup's key in a rotation.
+func (c *cluster) backupKey(b *v1.StoredBackup) (key backupstore.Key, isKnown bool) {
+	c.await("the key of the backup", func(ctx context.Context) (err error) {
+		key, err = backup.ClusterKeys(ctx, c.api, "")(b.RecoveryKeyId)
+		if isKnown = err == nil; errors.Is(err, errs.Denied) {
+			return nil
+		}
+		return err
+	})
+	return key, isKnown
+}
+
+func (c *cluster) savedArtifact(b *v1.StoredBackup, digest string) string {
+	key, _ := c.backupKey(b)
+	return filepath.Join(filepath.Dir(b.Uri), key.ArtifactName(digest))
+}
+
+func (c *cluster) checkSavedArtifact(b *v1.StoredBackup, digest string) error {
+	key, _ := c.backupKey(b)
+	file, err := os.ReadFile(filepath.Join(filepath.Dir(b.Uri), key.ArtifactName(digest)))
+	if err != nil {
+		return err
+	}
+	content, err := key.Decrypt(bytes.NewReader(file))
+	if err != nil {
+		return err
+	}
+	data, err := io.ReadAll(content)
+	if err == nil && inprocess.BlobDigest(string(data)) != digest {
+		return fmt.Errorf("the backup of %s is damaged", digest)
+	}
+	return err
 }
 
 // unmountBackups leaves an empty mount point until doctor has reported it.
@@ -97,7 +133,7 @@ func (w *workload) hideBackup() {
 func (w *workload) leaveUnverifiedBackup() {
 	folder := filepath.Dir(w.awaitBackup().Uri)
 	w.must(os.WriteFile(filepath.Join(folder, "99999999-20000101-000000-1.barn"), []byte("damaged"), 0o600))
-	f, err := backup.Find(w.t.Context(), backupstore.Access{URI: folder})
+	f, err := backup.Find(w.t.Context(), backupstore.Access{URI: folder}, nil)
 	w.must(err)
 	w.must(f.Close())
 	w.requestBackup()
@@ -116,10 +152,10 @@ func (w *workload) strandBlob() {
 		}
 	}
 	w.requestBackup()
-	saved := savedArtifact(w.awaitBackup(), digest)
+	saved := w.awaitBackup()
 	outage.run()
 	w.awaitHealthy()
-	w.await("a backup of the blob", func(context.Context) error { return checkBlobFile(saved) })
+	w.await("a backup of the blob", func(context.Context) error { return w.checkSavedArtifact(saved, digest) })
 }
 
 // interruptBackup cuts a control node's power at about the time of a backup.
@@ -153,12 +189,13 @@ func (w *workload) loseBlob() {
 }
 
 func (w *workload) damageSavedArtifact() {
-	file := savedArtifact(w.awaitBackup(), pick(w.random, w.lastingBlobs()))
+	saved, digest := w.awaitBackup(), pick(w.random, w.lastingBlobs())
+	file := w.savedArtifact(saved, digest)
 	w.event("%s is damaged", file)
 	w.damageBlobFile(file)
 	w.await("the repair of the saved artifact", func(context.Context) error {
 		w.requestBackup()
-		return checkBlobFile(file)
+		return w.checkSavedArtifact(saved, digest)
 	})
 }
 

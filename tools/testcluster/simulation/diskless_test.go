@@ -221,7 +221,7 @@ func (r *rack) loseAllControlNodes() {
 
 // bootstrapFrom starts a new control node at the address of a lost one.
 func (c *cluster) bootstrapFrom(path, recoveryKey string) {
-	file, err := backup.Open(path)
+	file, err := backup.Open(path, backup.RecoveryKeys(recoveryKey))
 	c.must(err)
 	lost := c.controls[0]
 	<-lost.process.exited

@@ -19,36 +19,28 @@ import (
 	"github.com/runink/runink/internal/units"
 )
 
-// artifactsDir is the directory next to the backups that holds the artifacts of their runs, named by digest.
+// artifactsDir is the directory next to the backups that holds the artifacts of their runs.
 const artifactsDir = "artifacts"
-
-func artifactFile(backup, digest string) string {
-	return filepath.Join(filepath.Dir(backup), backupstore.ArtifactName(digest))
-}
 
 // DownloadFunc writes the blob with the given digest to w. It fails with errs.NotFound if the cluster does not have it.
 type DownloadFunc func(ctx context.Context, digest string, w io.Writer) error
 
 // SaveArtifacts downloads the artifacts that a backup's runs reference, skipping those that are already saved.
-func SaveArtifacts(ctx context.Context, backup string, download DownloadFunc, progress io.Writer) error {
-	f, err := Open(backup)
-	if err != nil {
-		return err
-	}
+func SaveArtifacts(ctx context.Context, f *File, download DownloadFunc, progress io.Writer) error {
 	blobs, err := artifacts.BlobsToBackUp(f.State)
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Join(filepath.Dir(backup), artifactsDir), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(filepath.Dir(f.Path), artifactsDir), 0o700); err != nil {
 		return errs.E(errs.Invalid, "save artifacts", "%w", err).WithField("FILE")
 	}
 	files, dropped, bytes := 0, 0, int64(0)
 	for _, b := range blobs {
-		path := artifactFile(backup, b.Digest)
+		path := filepath.Join(filepath.Dir(f.Path), f.key.ArtifactName(b.Digest))
 		if _, err := os.Stat(path); err == nil {
 			continue
 		}
-		switch err := saveArtifact(ctx, download, b.Digest, path); {
+		switch err := saveArtifact(ctx, download, f.key, b.Digest, path); {
 		case errors.Is(err, errs.NotFound) && b.Temporary:
 			dropped++
 		case errors.Is(err, errs.NotFound): // garbage-collected since the backup, or all copies are lost
@@ -68,14 +60,14 @@ func SaveArtifacts(ctx context.Context, backup string, download DownloadFunc, pr
 }
 
 // saveArtifact writes one blob atomically.
-func saveArtifact(ctx context.Context, download DownloadFunc, digest, path string) error {
+func saveArtifact(ctx context.Context, download DownloadFunc, key backupstore.Key, digest, path string) error {
 	const op = "save artifact"
 	f, err := fsx.CreateAtomic(path)
 	if err != nil {
 		return errs.E(errs.Invalid, op, "%w", err).WithField("FILE")
 	}
 	defer f.Discard()
-	if err := download(ctx, digest, f); err != nil {
+	if _, err := writeEncrypted(f, key, backupstore.Header{}, func(w io.Writer) error { return download(ctx, digest, w) }); err != nil {
 		return err
 	}
 	return commit(op, f)
@@ -99,6 +91,11 @@ func RestoreArtifacts(ctx context.Context, api *apiclient.Client, f *File, uploa
 	if err != nil {
 		return nil, err
 	}
+	dir, err := os.MkdirTemp("", "runink-artifacts-")
+	if err != nil {
+		return nil, errs.E(errs.Exhausted, "restore artifacts", "%w", err)
+	}
+	defer os.RemoveAll(dir)
 	var missing []artifacts.Blob
 	restored := 0
 	folder := f.Location.Join("..")
@@ -110,10 +107,16 @@ func RestoreArtifacts(ctx context.Context, api *apiclient.Client, f *File, uploa
 		if st.GetComplete() {
 			continue
 		}
-		path, err := f.artifact(ctx, b.Digest)
+		path, err := f.artifact(ctx, b.Digest, dir)
+		damaged := func(err error) error {
+			return errs.E(errs.Corrupt, "restore artifacts", "%w", err).At(folder.Join(f.key.ArtifactName(b.Digest)).String()).
+				WithHint("remove the file and restore again; the affected runs will be listed as incomplete")
+		}
 		if errors.Is(err, errs.NotFound) || len(b.Herds) == 0 {
 			missing = append(missing, b)
 			continue
+		} else if errors.Is(err, errs.Corrupt) {
+			return nil, damaged(err)
 		} else if err != nil {
 			return nil, err
 		}
@@ -123,7 +126,7 @@ func RestoreArtifacts(ctx context.Context, api *apiclient.Client, f *File, uploa
 				return nil, err
 			}
 			if digest != b.Digest {
-				return nil, errs.E(errs.Corrupt, "restore artifacts", "the file has digest %s", digest).At(folder.Join(backupstore.ArtifactName(b.Digest)).String()).WithHint("remove the file and restore again; the affected runs will be listed as incomplete")
+				return nil, damaged(fmt.Errorf("the file has digest %s", digest))
 			}
 		}
 		restored++

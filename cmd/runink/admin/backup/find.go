@@ -18,15 +18,15 @@ import (
 )
 
 // Find opens the backup that a user has named: a file, or the newest automatic backup in a store or in one of its
-// folders. The caller must close the result.
-func Find(ctx context.Context, a backupstore.Access) (*File, error) {
+// folders. backupKeys is as for Open. The caller must close the result.
+func Find(ctx context.Context, a backupstore.Access, backupKeys Keys) (*File, error) {
 	location, keys, err := a.Parse()
 	if err != nil {
 		return nil, err
 	}
 	client := &bucket.Client{}
 	if !isFolder(location) {
-		return openAt(ctx, location, keys, client)
+		return openAt(ctx, location, keys, client, backupKeys)
 	}
 	names, err := location.Store(keys, client).List(ctx)
 	if err != nil {
@@ -36,7 +36,7 @@ func Find(ctx context.Context, a backupstore.Access) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := openAt(ctx, location.Join(name), keys, client)
+	f, err := openAt(ctx, location.Join(name), keys, client, backupKeys)
 	if errors.Is(err, errs.Corrupt) {
 		if previous, findErr := newest(location, names[:slices.Index(names, name)]); findErr == nil {
 			return nil, errs.E(errs.Corrupt, "", "%w", err).WithHint("use the previous backup, %s", location.Join(previous))
@@ -45,15 +45,15 @@ func Find(ctx context.Context, a backupstore.Access) (*File, error) {
 	return f, err
 }
 
-func openAt(ctx context.Context, location backupstore.Location, keys bucket.Keys, client *bucket.Client) (*File, error) {
+func openAt(ctx context.Context, location backupstore.Location, keys bucket.Keys, client *bucket.Client, backupKeys Keys) (*File, error) {
 	if location.Dir != "" {
-		return Open(location.Dir)
+		return Open(location.Dir, backupKeys)
 	}
 	dir, err := os.MkdirTemp("", "runink-backup-")
 	if err != nil {
 		return nil, errs.E(errs.Exhausted, "download backup", "%w", err)
 	}
-	f, err := openRemote(ctx, location.Join("..").Store(keys, client), filepath.Join(dir, path.Base(location.String())))
+	f, err := openRemote(ctx, location.Join("..").Store(keys, client), filepath.Join(dir, path.Base(location.String())), backupKeys)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
@@ -100,11 +100,11 @@ func storeError(err error) error {
 	return errs.E(errs.KindOf(err), "read backup", "%w", err).WithHint("check the location, and for S3 also --endpoint, --region, --ca and --credentials")
 }
 
-func openRemote(ctx context.Context, folder backupstore.Store, local string) (*File, error) {
-	if err := download(ctx, folder, filepath.Base(local), local); err != nil {
+func openRemote(ctx context.Context, folder backupstore.Store, local string, keys Keys) (*File, error) {
+	if err := download(ctx, folder, filepath.Base(local), local, backupstore.Key{}); err != nil {
 		return nil, err
 	}
-	f, err := Open(local)
+	f, err := Open(local, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -112,33 +112,34 @@ func openRemote(ctx context.Context, folder backupstore.Store, local string) (*F
 	return f, nil
 }
 
-func download(ctx context.Context, folder backupstore.Store, name, local string) error {
+func download(ctx context.Context, folder backupstore.Store, name, local string, key backupstore.Key) error {
 	r, err := folder.Open(ctx, name)
 	if err != nil {
 		return storeError(err)
 	}
 	defer r.Close()
+	content, err := key.Decrypt(r)
+	if err != nil {
+		return errs.Wrap("read "+name, err)
+	}
 	w, err := os.OpenFile(local, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err == nil {
-		_, err = io.Copy(w, r)
+		_, err = io.Copy(w, content)
 		err = errors.Join(err, w.Close())
 	}
 	return errs.Wrap("download "+name, err)
 }
 
-// artifact returns the path of one of the backup's artifacts, which is valid until the next call.
+// artifact returns the path of one of the backup's artifacts, decrypted. The file is in dir, and the next call replaces it.
 //
-// Errors: errs.NotFound; those of the store.
-func (f *File) artifact(ctx context.Context, digest string) (string, error) {
-	if f.remote != nil {
-		local := filepath.Join(filepath.Dir(f.Path), "artifact")
-		return local, download(ctx, f.remote, backupstore.ArtifactName(digest), local)
+// Errors: errs.NotFound; errs.Corrupt; those of the store.
+func (f *File) artifact(ctx context.Context, digest, dir string) (string, error) {
+	folder := f.remote
+	if folder == nil {
+		folder = f.Location.Join("..").Store(bucket.Keys{}, nil)
 	}
-	local := artifactFile(f.Path, digest)
-	if _, err := os.Stat(local); err != nil {
-		return "", errs.E(errs.NotFound, "read artifact", "%w", err)
-	}
-	return local, nil
+	local := filepath.Join(dir, "artifact")
+	return local, download(ctx, folder, f.key.ArtifactName(digest), local, f.key)
 }
 
 // Close removes the files that were downloaded.

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
+	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/services/backups"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -27,6 +30,16 @@ func Restore(ctx context.Context, api *apiclient.Client, path, recoveryKey strin
 // Exclusions lists the API key IDs, workers and operators that a recovery leaves out.
 type Exclusions struct {
 	Keys, Nodes, Operators []string
+}
+
+// Apply removes the excluded keys, nodes and operators from a summary. It also removes all control nodes, which are never
+// restored.
+func (e Exclusions) Apply(c *Contents) {
+	c.Operators = slices.DeleteFunc(c.Operators, func(o string) bool { return slices.Contains(e.Operators, o) })
+	c.Nodes = slices.DeleteFunc(c.Nodes, func(n backups.Node) bool {
+		return slices.Contains(e.Nodes, n.Name) || strings.HasPrefix(n.Role, "control")
+	})
+	c.Keys = slices.DeleteFunc(c.Keys, func(k backups.APIKey) bool { return slices.Contains(e.Keys, k.ID) })
 }
 
 // Recover loads a backup into a cluster that was just bootstrapped from it, and returns the index of the new state.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"fmt"
@@ -11,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/retry"
@@ -118,7 +119,9 @@ func isBackup(path string) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	return barn.IsBackup(f), nil
+	r := bufio.NewReader(f)
+	header, err := backupstore.ReadHeader(r)
+	return header != nil || barn.IsBackup(r), err
 }
 
 // pruneArtifacts removes the artifacts that no backup in dir references. It considers all backups, not only those of
@@ -147,21 +150,19 @@ func pruneArtifacts(dir string) error {
 		} else if !found {
 			continue
 		}
-		file, err := Open(b)
+		file, err := Open(b, nil)
 		if err != nil {
 			return err
 		}
-		blobs, err := artifacts.BlobsToBackUp(file.State)
+		names, err := file.artifactNames()
 		if err != nil {
 			return err
 		}
-		for _, blob := range blobs {
-			used = append(used, filepath.Base(artifactFile(b, blob.Digest)))
-		}
+		used = append(used, names...)
 	}
 	slices.Sort(used)
 	for _, e := range saved {
-		if _, ok := slices.BinarySearch(used, e.Name()); ok {
+		if _, ok := slices.BinarySearch(used, backupstore.ArtifactsPrefix+e.Name()); ok {
 			continue
 		}
 		if err := os.Remove(filepath.Join(dir, artifactsDir, e.Name())); err != nil {

@@ -1,14 +1,21 @@
 package backup
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"os"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/services/backups"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/feature"
 	"github.com/runink/runink/internal/fsx"
 )
 
@@ -20,10 +27,14 @@ type TakeOptions struct {
 
 // Taken describes a new backup.
 type Taken struct {
+	*File
 	Size int64
 	// Unreachable holds the digests of the artifacts that a control node without a leader cannot provide.
 	Unreachable map[string]bool
 }
+
+// IsEncrypted is false for the backup of a cluster that release 0.5 can still run, and must be able to restore.
+func (t Taken) IsEncrypted() bool { return t.header != nil }
 
 // Take writes a backup to path.
 func Take(ctx context.Context, api *apiclient.Client, path string, o TakeOptions) (Taken, error) {
@@ -41,7 +52,8 @@ func Take(ctx context.Context, api *apiclient.Client, path string, o TakeOptions
 		return Taken{}, errs.E(errs.Invalid, op, "%w", err).WithField("FILE")
 	}
 	defer f.Discard()
-	taken := Taken{Unreachable: map[string]bool{}}
+	taken := Taken{File: &File{Location: backupstore.Location{Dir: path}, Path: path}, Unreachable: map[string]bool{}}
+	var state bytes.Buffer
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) || m.GetLast() {
@@ -50,16 +62,64 @@ func Take(ctx context.Context, api *apiclient.Client, path string, o TakeOptions
 		if err != nil {
 			return Taken{}, err
 		}
-		k, err := f.Write(m.GetData())
-		if err != nil {
-			return Taken{}, errs.E(errs.Exhausted, op, "%w", err)
-		}
-		taken.Size += int64(k)
+		state.Write(m.GetData())
 		for _, digest := range m.MissingArtifacts {
 			taken.Unreachable[digest] = true
 		}
 	}
+	if taken.State, err = barn.ReadBackup(bytes.NewReader(state.Bytes())); err != nil {
+		return Taken{}, errs.Wrap(op, err)
+	}
+	var header backupstore.Header
+	if taken.State.Has(feature.EncryptedBackups) {
+		if taken.key, err = keyOf(ctx, api, taken.State); err != nil {
+			return Taken{}, err
+		}
+		if header, err = backups.HeaderOf(taken.State, taken.key); err != nil {
+			return Taken{}, err
+		}
+		taken.header = &header
+	}
+	taken.Size, err = writeEncrypted(f, taken.key, header, func(w io.Writer) error {
+		_, err := state.WriteTo(w)
+		return err
+	})
+	if err != nil {
+		return Taken{}, err
+	}
 	return taken, commit(op, f)
+}
+
+// keyOf returns the key that belongs to a state's secrets, so that one recovery key restores both.
+func keyOf(ctx context.Context, api *apiclient.Client, state barn.View) (backupstore.Key, error) {
+	cluster, _, err := identity.ReadCluster(state)
+	if err != nil {
+		return backupstore.Key{}, err
+	}
+	key, err := v1.NewBackupServiceClient(api).GetKey(ctx, &v1.GetBackupKeyRequest{RecoveryKeyId: cluster.KEK})
+	if errors.Is(err, errs.NotFound) {
+		err = errs.E(errs.Unavailable, "cluster snapshot", "the cluster's key was rotated during the backup").WithHint("take the backup again")
+	}
+	return backupstore.Key{ID: cluster.KEK, Secret: key.GetSecret()}, err
+}
+
+// writeEncrypted encrypts what write produces, and returns the size of the file.
+func writeEncrypted(file io.Writer, key backupstore.Key, h backupstore.Header, write func(io.Writer) error) (int64, error) {
+	content, w := io.Pipe()
+	encrypted, err := key.Encrypter(h)(content)
+	if err != nil {
+		return 0, err
+	}
+	written := make(chan error, 1)
+	go func() {
+		err := write(w)
+		w.CloseWithError(err)
+		written <- err
+	}()
+	size, err := io.Copy(file, encrypted)
+	err = errs.Classify(errs.Exhausted, "write backup", err)
+	content.CloseWithError(err)
+	return size, cmp.Or(<-written, err)
 }
 
 // commit gives f its final name. A failed rename is returned as errs.Internal. Any other failure is returned as

@@ -31,7 +31,7 @@ func NewRecovery(f *backup.File, recoveryKey string, excluded backup.Exclusions)
 	if r.Contents, err = f.Contents(); err != nil {
 		return nil, err
 	}
-	r.Contents.Exclude(excluded)
+	excluded.Apply(&r.Contents)
 	return r, nil
 }
 

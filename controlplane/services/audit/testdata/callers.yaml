@@ -1,1 +1,2 @@
 AuditService/List: [operator]
+AuditService/RecordReads: [control]

@@ -1,3 +1,4 @@
 BackupService/Set: [operator]
 BackupService/Get: [operator]
 BackupService/Start: [operator]
+BackupService/GetKey: [operator]

@@ -1,19 +1,20 @@
-package backup
+package backups
 
 import (
-	"slices"
-	"strings"
+	"encoding/json"
 	"time"
 
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/services/schedules"
+	"github.com/runink/runink/internal/backupstore"
 	"github.com/runink/runink/internal/errs"
 )
 
-// Contents summarises what a backup would restore.
+// Contents summarises what a backup would restore. It is not encrypted, so it must have no data of herds.
 type Contents struct {
 	Cluster      string    `json:"cluster"`
 	ClusterID    string    `json:"cluster_id"`
@@ -47,9 +48,8 @@ type APIKey struct {
 	Expires time.Time `json:"expires"`
 }
 
-// Contents summarises the backup. It fails with errs.Invalid if the backup has no bootstrapped cluster.
-func (f *File) Contents() (b Contents, err error) {
-	v := f.State
+// ContentsOf summarises a backup. It fails with errs.Invalid if the backup has no bootstrapped cluster.
+func ContentsOf(v barn.View) (b Contents, err error) {
 	c, ok, err := identity.ReadCluster(v)
 	if err != nil {
 		return b, err
@@ -115,12 +115,19 @@ func (f *File) Contents() (b Contents, err error) {
 	return b, nil
 }
 
-// Exclude removes the given keys, nodes and operators from the summary. It also removes all control nodes, which are
-// never restored.
-func (b *Contents) Exclude(excluded Exclusions) {
-	b.Operators = slices.DeleteFunc(b.Operators, func(o string) bool { return slices.Contains(excluded.Operators, o) })
-	b.Nodes = slices.DeleteFunc(b.Nodes, func(n Node) bool {
-		return slices.Contains(excluded.Nodes, n.Name) || strings.HasPrefix(n.Role, "control")
-	})
-	b.Keys = slices.DeleteFunc(b.Keys, func(k APIKey) bool { return slices.Contains(excluded.Keys, k.ID) })
+// HeaderOf returns the part of a backup that can be read without its key.
+func HeaderOf(v barn.View, key backupstore.Key) (h backupstore.Header, _ error) {
+	contents, err := ContentsOf(v)
+	if err != nil {
+		return h, err
+	}
+	blobs, err := artifacts.BlobsToBackUp(v)
+	if err != nil {
+		return h, err
+	}
+	for _, b := range blobs {
+		h.Artifacts = append(h.Artifacts, key.ArtifactName(b.Digest))
+	}
+	h.Summary, err = json.Marshal(contents)
+	return h, err
 }
