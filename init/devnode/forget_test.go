@@ -21,7 +21,7 @@ func TestForgottenValuesLeaveEveryFile(t *testing.T) {
 	sql := func(args ...string) (run string) {
 		t.Helper()
 		before := m.runCLI("ps", "--all", "-o", "json")
-		m.runCLI(append([]string{"sql", "--herd", "dev", "--format", "csv"}, args...)...)
+		m.runCLI(append([]string{"sql", "--herd", "dev"}, args...)...)
 		for _, id := range regexp.MustCompile(`"id": *"(\w{16})"`).FindAllStringSubmatch(m.runCLI("ps", "--all", "-o", "json"), -1) {
 			if !strings.Contains(before, id[1]) {
 				run = id[1]
