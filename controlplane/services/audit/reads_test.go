@@ -2,6 +2,7 @@ package audit_test
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -32,7 +33,16 @@ func TestReadsOnEveryControlNodeAreAudited(t *testing.T) {
 	}
 	began := timestamppb.Now()
 	for _, n := range c.Nodes {
-		c.Eventually("the blob's record on "+n.Name, func() error { return inprocess.ErrOf(c.Download(digest, n.Addr)) })
+		c.Eventually("the blob's record on "+n.Name, func() error {
+			blob, err := v1.NewArtifactServiceClient(c.Operator(n.Addr)).Stat(c.Context(), &v1.StatBlobRequest{Digest: digest})
+			if err == nil && !blob.Complete {
+				return errors.New("it is missing")
+			}
+			return err
+		})
+		if _, err := c.Download(digest, n.Addr); err != nil {
+			t.Fatal(err)
+		}
 	}
 	var reads []*v1.AuditEntry
 	c.Eventually("a batch from each node", func() error {

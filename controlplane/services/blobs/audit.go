@@ -28,8 +28,8 @@ func (s *server) auditDownload(ctx context.Context, req *v1.DownloadBlobRequest,
 	if err != nil {
 		return err
 	}
-	b, exists, err := artifacts.Lookup(v, req.Digest)
-	if err != nil || !exists {
+	b, _, err := artifacts.Lookup(v, req.Digest) // A follower can have the file before it has the record.
+	if err != nil {
 		return err
 	}
 	read := service.Read{Kind: "artifact", Object: req.Digest, Masked: isMasked}

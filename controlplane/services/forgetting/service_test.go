@@ -63,7 +63,6 @@ func filesWithAnn(c *inprocess.Cluster) (paths []string) {
 func TestEveryControlNodeIsPurged(t *testing.T) {
 	t.Parallel()
 	c := inprocess.ThreeNodes(t)
-	c.PutHerd("analytics", &v1.Resources{})
 	c.Worker("w1", inprocess.NewLiveSet()).Start()
 	id := submit(c, ann)
 	c.WaitSucceeded(id)
@@ -72,7 +71,7 @@ func TestEveryControlNodeIsPurged(t *testing.T) {
 		t.Fatal("no file has the value before the erasure")
 	}
 
-	down := c.Nodes[2]
+	down := c.Follower()
 	down.Stop(t)
 	if record, remaining := forgetAnn(c); record.State != "incomplete" || !strings.Contains(remaining, "control node "+down.Name) {
 		t.Errorf("with a control node down, the record is %v, and data remains in %q", record, remaining)
@@ -109,7 +108,6 @@ func TestEveryControlNodeIsPurged(t *testing.T) {
 func TestOnlyAffectedRunsAndUnreachableNodesLeaveAnErasureIncomplete(t *testing.T) {
 	t.Parallel()
 	c := inprocess.OneNode(t)
-	c.PutHerd("analytics", &v1.Resources{})
 	w := c.Worker("w1", inprocess.NewLiveSet())
 	release := make(chan struct{})
 	w.Work = inprocess.BlockUntil(release, inprocess.Success(nil))
