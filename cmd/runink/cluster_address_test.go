@@ -45,10 +45,8 @@ func TestClusterAddress(t *testing.T) {
 	ca.Start(t, c.addr, time.Hour)
 	expect(true, "Pebble Intermediate", url)
 
-	c.mustRun("cluster", "snapshot", "backup")
-	backup, err := os.ReadFile(filepath.Join(c.work, "backup"))
-	if err != nil || !strings.Contains(string(backup), url) || strings.Contains(string(backup), "PRIVATE KEY") {
-		t.Errorf("the backup is missing the address or contains an unencrypted key: %v", err)
+	if state := string(c.plainBackup()); !strings.Contains(state, url) || strings.Contains(state, "PRIVATE KEY") {
+		t.Error("the backup is missing the address or contains an unencrypted key")
 	}
 	expect(true, "none", "none")
 }

@@ -17,6 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
+	"github.com/runink/runink/cmd/runink/admin/backup"
 	"github.com/runink/runink/cmd/runink/admin/clientconfig"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/freeport"
@@ -188,17 +191,35 @@ func (c *realCluster) captureState() map[string]string {
 	c.t.Helper()
 	all := map[string]string{}
 	all["runink ps --all"] = c.mustRun("ps", "--all", "-o", "json")
-	backup := filepath.Join(c.home, "backup")
-	c.mustRun("cluster", "snapshot", backup)
-	data, err := os.ReadFile(backup)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.addTables(all, data)
+	c.addTables(all, c.plainBackup())
 	c.addFiles(all, "blobs", c.statePath("blobs"))
 	c.addFiles(all, "work", c.work)
 	c.addFiles(all, "tmp", c.tmp)
 	return all
+}
+
+// plainBackup takes a backup, and returns its decrypted content.
+func (c *realCluster) plainBackup() []byte {
+	c.t.Helper()
+	path := filepath.Join(c.home, "backup")
+	c.mustRun("cluster", "snapshot", path)
+	cmd := &cobra.Command{}
+	addClientFlags(cmd)
+	cmd.SetContext(c.t.Context())
+	api, err := dialAPI(cmd)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer api.Close()
+	f, err := backup.Open(path, backup.ClusterKeys(c.t.Context(), api, ""))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	var content bytes.Buffer
+	if err := f.State.Backup(c.t.Context(), &content); err != nil {
+		c.t.Fatal(err)
+	}
+	return content.Bytes()
 }
 
 // addTables adds every value in a backup to all. The format is described in barn/snapshot.go. It skips the audit
@@ -225,7 +246,7 @@ func (c *realCluster) addTables(all map[string]string, data []byte) {
 		switch {
 		case key[0] == 0: // responses cached by request ID
 			continue
-		case bytes.HasPrefix(key, []byte("/utilization/")): // written by a timer, not by requests
+		case bytes.HasPrefix(key, []byte("/utilization/")), bytes.HasPrefix(key, []byte("/readlog/")): // written by a timer, not by requests
 			continue
 		case bytes.HasPrefix(key, []byte("/audit/")):
 			if !bytes.Contains(value, []byte(`"outcome":"ok"`)) {

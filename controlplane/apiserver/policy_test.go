@@ -283,7 +283,8 @@ var internalRPCs = map[string]bool{
 	"JoinService/Clock": true, "JoinService/Join": true, "MachineService/Boot": true, "MachineService/Challenge": true, "MachineService/Attest": true,
 	"ClusterService/Recover": true, "ClusterService/SnapshotReplica": true, // they are for one replica, but the external address leads to any
 	"JoinService/CheckKey": true, "MachineService/CheckNode": true, "MachineService/GetTrust": true,
-	"StepService/Open": true, // a bidirectional stream
+	"StepService/Open":     true, // a bidirectional stream
+	"BackupService/GetKey": true, // only the CLI reads and writes backup files
 }
 
 // This test fails when a new RPC has no REST route and is not listed as internal. It also checks an assumption of

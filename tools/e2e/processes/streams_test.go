@@ -252,7 +252,8 @@ func (a *auction) measure() (w footprint) {
 	a.mustRun("cluster", "snapshot", backup)
 	info, err := os.Stat(backup)
 	a.must(err)
-	w.barn, w.audit = info.Size(), int64(strings.Count(a.mustRun("audit", "--limit", "1000"), "\n"))
+	audit := a.mustRun("audit", "--limit", "1000")
+	w.barn, w.audit = info.Size(), int64(strings.Count(audit, "\n")-strings.Count(audit, " read.")) // The test's own reads do not count.
 	for _, n := range a.c.Nodes {
 		blobs, err := n.Files(nodecfg.BlobDir, 3*artifacts.TemporaryTTL/2)
 		server, serverErr := n.Memory(namespaces.Server)
