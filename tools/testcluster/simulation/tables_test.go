@@ -53,7 +53,7 @@ func TestBackupHasTheTablesAndTheirSchedules(t *testing.T) {
 			resolved, err := call(ctx, v1.NewQueryServiceClient(c.api).Resolve, &v1.ResolveQueryRequest{Herd: herd, Tables: []*v1.TableReference{{Candidates: []string{table}}}})
 			c.must(err)
 			for _, digest := range resolved.Tables[0].Files {
-				c.must(checkBlobFile(savedArtifact(saved, digest)))
+				c.must(c.checkSavedArtifact(saved, digest))
 			}
 		}
 
