@@ -74,7 +74,7 @@ where the text came from. --spreadsheet prefixes such cells with an apostrophe; 
 				return err
 			}
 			if bundle {
-				return fetchTo(c, file, func(w io.Writer) error { return fetchBlob(c.Context(), c.Client, r.Id, r.BundleDigest, w) })
+				return fetchTo(c, file, files.ModeShared, func(w io.Writer) error { return fetchBlob(c.Context(), c.Client, r.Id, r.BundleDigest, w) })
 			}
 			out, err := outputOf(r, block)
 			if err != nil {
@@ -101,7 +101,7 @@ where the text came from. --spreadsheet prefixes such cells with an apostrophe; 
 			if strings.Contains(out.Uri, "{") {
 				return fetchFiles(c, r, out, file)
 			}
-			return fetchTo(c, file, func(w io.Writer) error {
+			return fetchTo(c, file, modeOf(out), func(w io.Writer) error {
 				if spreadsheet {
 					return fetchForSpreadsheet(c.Context(), c.Client, r, out, noteMasks(c), w)
 				}
@@ -130,13 +130,21 @@ func outputOf(r *v1.Run, block string) (*v1.RunOutput, error) {
 	return nil, errs.E(errs.NotFound, "get artifact", "run %s has no output %q", r.Id, block).WithHint("available outputs: %s", strings.Join(names, ", "))
 }
 
+// modeOf returns the mode of a downloaded output.
+func modeOf(out *v1.RunOutput) os.FileMode {
+	if out.IsPublic {
+		return files.ModeShared
+	}
+	return files.ModePrivate
+}
+
 // fetchTo passes the download's destination to fetch. The destination is standard output if file is "" or "-".
 // Otherwise it is the named file, which is created atomically when fetch succeeds.
-func fetchTo(c command, file string, fetch func(io.Writer) error) error {
+func fetchTo(c command, file string, mode os.FileMode, fetch func(io.Writer) error) error {
 	if file == "" || file == "-" {
 		return fetch(c.OutOrStdout())
 	}
-	return files.WriteFile(c.Context(), file, files.ModeShared, fetch)
+	return files.WriteFile(c.Context(), file, mode, fetch)
 }
 
 // fetchFiles writes a partitioned output, which has one file per partition value, into a directory.
@@ -153,7 +161,7 @@ func fetchFiles(c *clusterCmd, run *v1.Run, out *v1.RunOutput, dir string) (err 
 	if err := fetchOutput(c.Context(), c.Client, run, out, noteMasks(c), f); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	return files.Unpack(c.Context(), f, dir, out.Uri)
+	return files.Unpack(c.Context(), f, dir, out.Uri, modeOf(out))
 }
 
 // noteMasks returns a callback that tells the user which columns are masked. It prints the note only once.

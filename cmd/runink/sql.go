@@ -78,14 +78,21 @@ func runQueryOnCluster(c *cobra.Command, q *sqlcmd.ClusterQuery) error {
 		})
 	case q.Out == "", q.Out == "-":
 		return fetch(c.OutOrStdout())
-	case len(sink.Files) > 0:
+	}
+	if run, err = v1.NewRunServiceClient(api).Get(ctx, &v1.GetRunRequest{Id: run.Id}); err != nil { // A watch does not say which outputs are public.
+		return err
+	}
+	if out, err = outputOf(run, sink.Name); err != nil {
+		return err
+	}
+	if len(sink.Files) > 0 {
 		root, err := files.RootOf(sink, q.Dir, q.Params)
 		if err != nil {
 			return err
 		}
 		return fetchFiles(&clusterCmd{Command: c, Client: api}, run, out, root.Dir)
 	}
-	return fetchTo(c, paths[sink.Name], fetch)
+	return fetchTo(c, paths[sink.Name], modeOf(out), fetch)
 }
 
 // planOfRun returns the plan that the cluster has run, which has the marks of its catalog.

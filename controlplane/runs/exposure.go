@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/data/quality"
@@ -50,6 +51,22 @@ func (e *Exposure) HasPublicOutput(block string) bool {
 	}
 	b := e.plan.built.Find(block)
 	return b != nil && len(personalOf(e.plan.marked, e.spec, b, e.plan.built.MaskedColumns(b, e.spec.Mask)).Columns) == 0
+}
+
+// findPublicOutputs sets IsPublic. If the marks cannot be read, no output is public.
+func (m *Manager) findPublicOutputs(ctx context.Context, r barn.Reader, run *v1.Run) {
+	spec, err := m.Spec(r, run.Id)
+	var e *Exposure
+	if err == nil {
+		e, err = m.ExposureOf(ctx, r, spec)
+	}
+	if err != nil {
+		m.log.Warn("cannot read the marks of a run; showing its outputs as personal", "run", run.Id, "err", err)
+		return
+	}
+	for _, o := range run.Outputs {
+		o.IsPublic = e.HasPublicOutput(o.Block)
+	}
 }
 
 // HasPersonalColumn reports whether any block has a PII column with the name.

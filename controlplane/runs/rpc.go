@@ -284,7 +284,9 @@ func (m *Manager) Show(ctx context.Context, v barn.View, id string) (*apiv1.Run,
 	if err != nil {
 		return nil, err
 	}
-	run.Blocks = m.graph(ctx, run.BundleDigest)
+	if run.Blocks = m.graph(ctx, run.BundleDigest); run.Blocks != nil && len(run.Outputs) > 0 {
+		m.findPublicOutputs(ctx, v, run)
+	}
 	return run, nil
 }
 

@@ -129,7 +129,7 @@ func TestManyPartitionsInArchives(t *testing.T) {
 		return r.Run(ctx)
 	}})
 	if err == nil {
-		err = files.Unpack(t.Context(), output, downloads, uri)
+		err = files.Unpack(t.Context(), output, downloads, uri, files.ModeShared)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -2308,8 +2308,10 @@ type DesiredState struct {
 	LogReceiver    string `protobuf:"bytes,8,opt,name=log_receiver,json=logReceiver,proto3" json:"log_receiver,omitempty"`          // where the node forwards logs, as in LogReceiver.address; empty disables forwarding
 	LogReceiverCa  string `protobuf:"bytes,22,opt,name=log_receiver_ca,json=logReceiverCa,proto3" json:"log_receiver_ca,omitempty"` // as in LogReceiver.ca
 	SubmitHost     bool   `protobuf:"varint,9,opt,name=submit_host,json=submitHost,proto3" json:"submit_host,omitempty"`            // users log in to this node
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The log index of the latest erasure, or 0. When it changes, the node calls ForgettingService.PurgeNode.
+	Purge         uint64 `protobuf:"varint,23,opt,name=purge,proto3" json:"purge,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DesiredState) Reset() {
@@ -2424,6 +2426,13 @@ func (x *DesiredState) GetSubmitHost() bool {
 		return x.SubmitHost
 	}
 	return false
+}
+
+func (x *DesiredState) GetPurge() uint64 {
+	if x != nil {
+		return x.Purge
+	}
+	return 0
 }
 
 // SliceKey identifies one attempt of a slice.
@@ -4326,7 +4335,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\vauthorities\x18\x05 \x01(\x04R\vauthorities\x12#\n" +
 	"\rcontrol_nodes\x18\x06 \x03(\tR\fcontrolNodes\"\x1d\n" +
 	"\tStatusAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xd0\x03\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xe6\x03\n" +
 	"\fDesiredState\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x122\n" +
 	"\x06slices\x18\x02 \x03(\v2\x1a.runink.v1.SliceAssignmentR\x06slices\x12%\n" +
@@ -4340,7 +4349,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\flog_receiver\x18\b \x01(\tR\vlogReceiver\x12&\n" +
 	"\x0flog_receiver_ca\x18\x16 \x01(\tR\rlogReceiverCa\x12\x1f\n" +
 	"\vsubmit_host\x18\t \x01(\bR\n" +
-	"submitHost\"H\n" +
+	"submitHost\x12\x14\n" +
+	"\x05purge\x18\x17 \x01(\x04R\x05purge\"H\n" +
 	"\bSliceKey\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05slice\x18\x02 \x01(\tR\x05slice\x12\x14\n" +

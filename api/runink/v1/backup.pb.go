@@ -24,6 +24,102 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type GetBackupKeyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RecoveryKeyId string                 `protobuf:"bytes,1,opt,name=recovery_key_id,json=recoveryKeyId,proto3" json:"recovery_key_id,omitempty"` // as in a backup; empty for the current key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetBackupKeyRequest) Reset() {
+	*x = GetBackupKeyRequest{}
+	mi := &file_runink_v1_backup_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetBackupKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetBackupKeyRequest) ProtoMessage() {}
+
+func (x *GetBackupKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_backup_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetBackupKeyRequest.ProtoReflect.Descriptor instead.
+func (*GetBackupKeyRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_backup_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *GetBackupKeyRequest) GetRecoveryKeyId() string {
+	if x != nil {
+		return x.RecoveryKeyId
+	}
+	return ""
+}
+
+type BackupKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RecoveryKeyId string                 `protobuf:"bytes,1,opt,name=recovery_key_id,json=recoveryKeyId,proto3" json:"recovery_key_id,omitempty"` // identifies the recovery key from which the key is derived
+	Secret        []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`                                      // 32 bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupKey) Reset() {
+	*x = BackupKey{}
+	mi := &file_runink_v1_backup_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupKey) ProtoMessage() {}
+
+func (x *BackupKey) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_backup_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupKey.ProtoReflect.Descriptor instead.
+func (*BackupKey) Descriptor() ([]byte, []int) {
+	return file_runink_v1_backup_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BackupKey) GetRecoveryKeyId() string {
+	if x != nil {
+		return x.RecoveryKeyId
+	}
+	return ""
+}
+
+func (x *BackupKey) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
 type SetBackupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Idempotency key. A retry with the same ID returns the same response and has no further effect.
@@ -42,7 +138,7 @@ type SetBackupsRequest struct {
 
 func (x *SetBackupsRequest) Reset() {
 	*x = SetBackupsRequest{}
-	mi := &file_runink_v1_backup_proto_msgTypes[0]
+	mi := &file_runink_v1_backup_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -54,7 +150,7 @@ func (x *SetBackupsRequest) String() string {
 func (*SetBackupsRequest) ProtoMessage() {}
 
 func (x *SetBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_backup_proto_msgTypes[0]
+	mi := &file_runink_v1_backup_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -67,7 +163,7 @@ func (x *SetBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBackupsRequest.ProtoReflect.Descriptor instead.
 func (*SetBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_backup_proto_rawDescGZIP(), []int{0}
+	return file_runink_v1_backup_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SetBackupsRequest) GetRequestId() string {
@@ -134,7 +230,7 @@ type GetBackupsRequest struct {
 
 func (x *GetBackupsRequest) Reset() {
 	*x = GetBackupsRequest{}
-	mi := &file_runink_v1_backup_proto_msgTypes[1]
+	mi := &file_runink_v1_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -146,7 +242,7 @@ func (x *GetBackupsRequest) String() string {
 func (*GetBackupsRequest) ProtoMessage() {}
 
 func (x *GetBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_backup_proto_msgTypes[1]
+	mi := &file_runink_v1_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -159,7 +255,7 @@ func (x *GetBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBackupsRequest.ProtoReflect.Descriptor instead.
 func (*GetBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_backup_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_backup_proto_rawDescGZIP(), []int{3}
 }
 
 type StartBackupRequest struct {
@@ -172,7 +268,7 @@ type StartBackupRequest struct {
 
 func (x *StartBackupRequest) Reset() {
 	*x = StartBackupRequest{}
-	mi := &file_runink_v1_backup_proto_msgTypes[2]
+	mi := &file_runink_v1_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -184,7 +280,7 @@ func (x *StartBackupRequest) String() string {
 func (*StartBackupRequest) ProtoMessage() {}
 
 func (x *StartBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_backup_proto_msgTypes[2]
+	mi := &file_runink_v1_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -197,7 +293,7 @@ func (x *StartBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBackupRequest.ProtoReflect.Descriptor instead.
 func (*StartBackupRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_backup_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StartBackupRequest) GetRequestId() string {
@@ -224,7 +320,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_runink_v1_backup_proto_msgTypes[3]
+	mi := &file_runink_v1_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +332,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_backup_proto_msgTypes[3]
+	mi := &file_runink_v1_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +345,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_runink_v1_backup_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Backups) GetUri() string {
@@ -330,7 +426,7 @@ type StoredBackup struct {
 
 func (x *StoredBackup) Reset() {
 	*x = StoredBackup{}
-	mi := &file_runink_v1_backup_proto_msgTypes[4]
+	mi := &file_runink_v1_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -342,7 +438,7 @@ func (x *StoredBackup) String() string {
 func (*StoredBackup) ProtoMessage() {}
 
 func (x *StoredBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_backup_proto_msgTypes[4]
+	mi := &file_runink_v1_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -355,7 +451,7 @@ func (x *StoredBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredBackup.ProtoReflect.Descriptor instead.
 func (*StoredBackup) Descriptor() ([]byte, []int) {
-	return file_runink_v1_backup_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StoredBackup) GetUri() string {
@@ -404,7 +500,12 @@ var File_runink_v1_backup_proto protoreflect.FileDescriptor
 
 const file_runink_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x16runink/v1/backup.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x02\n" +
+	"\x16runink/v1/backup.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"F\n" +
+	"\x13GetBackupKeyRequest\x12/\n" +
+	"\x0frecovery_key_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18@R\rrecoveryKeyId\"K\n" +
+	"\tBackupKey\x12&\n" +
+	"\x0frecovery_key_id\x18\x01 \x01(\tR\rrecoveryKeyId\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\fR\x06secret\"\xaa\x02\n" +
 	"\x11SetBackupsRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1a\n" +
@@ -435,11 +536,12 @@ const file_runink_v1_backup_proto_rawDesc = "" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x1c\n" +
 	"\tartifacts\x18\x04 \x01(\x03R\tartifacts\x12%\n" +
 	"\x0elost_artifacts\x18\x05 \x01(\x03R\rlostArtifacts\x12&\n" +
-	"\x0frecovery_key_id\x18\x06 \x01(\tR\rrecoveryKeyId2\xbd\x01\n" +
+	"\x0frecovery_key_id\x18\x06 \x01(\tR\rrecoveryKeyId2\xfd\x01\n" +
 	"\rBackupService\x127\n" +
 	"\x03Set\x12\x1c.runink.v1.SetBackupsRequest\x1a\x12.runink.v1.Backups\x127\n" +
 	"\x03Get\x12\x1c.runink.v1.GetBackupsRequest\x1a\x12.runink.v1.Backups\x12:\n" +
-	"\x05Start\x12\x1d.runink.v1.StartBackupRequest\x1a\x12.runink.v1.BackupsB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x05Start\x12\x1d.runink.v1.StartBackupRequest\x1a\x12.runink.v1.Backups\x12>\n" +
+	"\x06GetKey\x12\x1e.runink.v1.GetBackupKeyRequest\x1a\x14.runink.v1.BackupKeyB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_backup_proto_rawDescOnce sync.Once
@@ -453,29 +555,33 @@ func file_runink_v1_backup_proto_rawDescGZIP() []byte {
 	return file_runink_v1_backup_proto_rawDescData
 }
 
-var file_runink_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_runink_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_runink_v1_backup_proto_goTypes = []any{
-	(*SetBackupsRequest)(nil),     // 0: runink.v1.SetBackupsRequest
-	(*GetBackupsRequest)(nil),     // 1: runink.v1.GetBackupsRequest
-	(*StartBackupRequest)(nil),    // 2: runink.v1.StartBackupRequest
-	(*Backups)(nil),               // 3: runink.v1.Backups
-	(*StoredBackup)(nil),          // 4: runink.v1.StoredBackup
-	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(*GetBackupKeyRequest)(nil),   // 0: runink.v1.GetBackupKeyRequest
+	(*BackupKey)(nil),             // 1: runink.v1.BackupKey
+	(*SetBackupsRequest)(nil),     // 2: runink.v1.SetBackupsRequest
+	(*GetBackupsRequest)(nil),     // 3: runink.v1.GetBackupsRequest
+	(*StartBackupRequest)(nil),    // 4: runink.v1.StartBackupRequest
+	(*Backups)(nil),               // 5: runink.v1.Backups
+	(*StoredBackup)(nil),          // 6: runink.v1.StoredBackup
+	(*durationpb.Duration)(nil),   // 7: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
 }
 var file_runink_v1_backup_proto_depIdxs = []int32{
-	5, // 0: runink.v1.SetBackupsRequest.every:type_name -> google.protobuf.Duration
-	5, // 1: runink.v1.Backups.every:type_name -> google.protobuf.Duration
-	4, // 2: runink.v1.Backups.backups:type_name -> runink.v1.StoredBackup
-	6, // 3: runink.v1.StoredBackup.time:type_name -> google.protobuf.Timestamp
-	0, // 4: runink.v1.BackupService.Set:input_type -> runink.v1.SetBackupsRequest
-	1, // 5: runink.v1.BackupService.Get:input_type -> runink.v1.GetBackupsRequest
-	2, // 6: runink.v1.BackupService.Start:input_type -> runink.v1.StartBackupRequest
-	3, // 7: runink.v1.BackupService.Set:output_type -> runink.v1.Backups
-	3, // 8: runink.v1.BackupService.Get:output_type -> runink.v1.Backups
-	3, // 9: runink.v1.BackupService.Start:output_type -> runink.v1.Backups
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
+	7, // 0: runink.v1.SetBackupsRequest.every:type_name -> google.protobuf.Duration
+	7, // 1: runink.v1.Backups.every:type_name -> google.protobuf.Duration
+	6, // 2: runink.v1.Backups.backups:type_name -> runink.v1.StoredBackup
+	8, // 3: runink.v1.StoredBackup.time:type_name -> google.protobuf.Timestamp
+	2, // 4: runink.v1.BackupService.Set:input_type -> runink.v1.SetBackupsRequest
+	3, // 5: runink.v1.BackupService.Get:input_type -> runink.v1.GetBackupsRequest
+	4, // 6: runink.v1.BackupService.Start:input_type -> runink.v1.StartBackupRequest
+	0, // 7: runink.v1.BackupService.GetKey:input_type -> runink.v1.GetBackupKeyRequest
+	5, // 8: runink.v1.BackupService.Set:output_type -> runink.v1.Backups
+	5, // 9: runink.v1.BackupService.Get:output_type -> runink.v1.Backups
+	5, // 10: runink.v1.BackupService.Start:output_type -> runink.v1.Backups
+	1, // 11: runink.v1.BackupService.GetKey:output_type -> runink.v1.BackupKey
+	8, // [8:12] is the sub-list for method output_type
+	4, // [4:8] is the sub-list for method input_type
 	4, // [4:4] is the sub-list for extension type_name
 	4, // [4:4] is the sub-list for extension extendee
 	0, // [0:4] is the sub-list for field type_name
@@ -492,7 +598,7 @@ func file_runink_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_backup_proto_rawDesc), len(file_runink_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

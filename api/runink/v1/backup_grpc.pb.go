@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	BackupService_Set_FullMethodName   = "/runink.v1.BackupService/Set"
-	BackupService_Get_FullMethodName   = "/runink.v1.BackupService/Get"
-	BackupService_Start_FullMethodName = "/runink.v1.BackupService/Start"
+	BackupService_Set_FullMethodName    = "/runink.v1.BackupService/Set"
+	BackupService_Get_FullMethodName    = "/runink.v1.BackupService/Get"
+	BackupService_Start_FullMethodName  = "/runink.v1.BackupService/Start"
+	BackupService_GetKey_FullMethodName = "/runink.v1.BackupService/GetKey"
 )
 
 // BackupServiceClient is the client API for BackupService service.
@@ -36,6 +37,8 @@ type BackupServiceClient interface {
 	Get(ctx context.Context, in *GetBackupsRequest, opts ...grpc.CallOption) (*Backups, error)
 	// Start requests a backup and returns at once. The backup is complete when Get no longer reports it as pending.
 	Start(ctx context.Context, in *StartBackupRequest, opts ...grpc.CallOption) (*Backups, error)
+	// GetKey returns the key that encrypts backups. It is derived from the recovery key, and does not decrypt secrets.
+	GetKey(ctx context.Context, in *GetBackupKeyRequest, opts ...grpc.CallOption) (*BackupKey, error)
 }
 
 type backupServiceClient struct {
@@ -76,6 +79,16 @@ func (c *backupServiceClient) Start(ctx context.Context, in *StartBackupRequest,
 	return out, nil
 }
 
+func (c *backupServiceClient) GetKey(ctx context.Context, in *GetBackupKeyRequest, opts ...grpc.CallOption) (*BackupKey, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackupKey)
+	err := c.cc.Invoke(ctx, BackupService_GetKey_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BackupServiceServer is the server API for BackupService service.
 // All implementations must embed UnimplementedBackupServiceServer
 // for forward compatibility.
@@ -88,6 +101,8 @@ type BackupServiceServer interface {
 	Get(context.Context, *GetBackupsRequest) (*Backups, error)
 	// Start requests a backup and returns at once. The backup is complete when Get no longer reports it as pending.
 	Start(context.Context, *StartBackupRequest) (*Backups, error)
+	// GetKey returns the key that encrypts backups. It is derived from the recovery key, and does not decrypt secrets.
+	GetKey(context.Context, *GetBackupKeyRequest) (*BackupKey, error)
 	mustEmbedUnimplementedBackupServiceServer()
 }
 
@@ -106,6 +121,9 @@ func (UnimplementedBackupServiceServer) Get(context.Context, *GetBackupsRequest)
 }
 func (UnimplementedBackupServiceServer) Start(context.Context, *StartBackupRequest) (*Backups, error) {
 	return nil, status.Error(codes.Unimplemented, "method Start not implemented")
+}
+func (UnimplementedBackupServiceServer) GetKey(context.Context, *GetBackupKeyRequest) (*BackupKey, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetKey not implemented")
 }
 func (UnimplementedBackupServiceServer) mustEmbedUnimplementedBackupServiceServer() {}
 func (UnimplementedBackupServiceServer) testEmbeddedByValue()                       {}
@@ -182,6 +200,24 @@ func _BackupService_Start_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupService_GetKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetBackupKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServiceServer).GetKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupService_GetKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServiceServer).GetKey(ctx, req.(*GetBackupKeyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // BackupService_ServiceDesc is the grpc.ServiceDesc for BackupService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +236,10 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Start",
 			Handler:    _BackupService_Start_Handler,
+		},
+		{
+			MethodName: "GetKey",
+			Handler:    _BackupService_GetKey_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

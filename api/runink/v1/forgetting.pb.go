@@ -197,7 +197,7 @@ type Forgetting struct {
 	Columns   []string               `protobuf:"bytes,5,rep,name=columns,proto3" json:"columns,omitempty"`     // copied from the request
 	Time      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`           // when the erasure started
 	// One of complete, incomplete (it was interrupted, or a location was not searched or still contains the subject)
-	// or undone (an older backup was restored).
+	// or undone (an older backup was restored, and the erasure has not been repeated yet).
 	State         string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	OutputRows    int64  `protobuf:"varint,8,opt,name=output_rows,json=outputRows,proto3" json:"output_rows,omitempty"`           // number of output rows deleted
 	DeadLetters   int64  `protobuf:"varint,9,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`        // number of dead letters deleted
@@ -207,8 +207,12 @@ type Forgetting struct {
 	// belonged to other people.
 	DeadLettersByWords int64 `protobuf:"varint,12,opt,name=dead_letters_by_words,json=deadLettersByWords,proto3" json:"dead_letters_by_words,omitempty"`
 	InCheckpoints      int64 `protobuf:"varint,13,opt,name=in_checkpoints,json=inCheckpoints,proto3" json:"in_checkpoints,omitempty"` // keys, rows and values deleted from the state of streams
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	OtherCopies        int64 `protobuf:"varint,14,opt,name=other_copies,json=otherCopies,proto3" json:"other_copies,omitempty"`       // uploaded inputs, logs, query texts, parameters and messages that were deleted or redacted
+	// When the last automatic backup from before the erasure is expected to be deleted. It is absent if the cluster
+	// deletes no such backup.
+	BackupsExpire *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=backups_expire,json=backupsExpire,proto3" json:"backups_expire,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Forgetting) Reset() {
@@ -332,6 +336,248 @@ func (x *Forgetting) GetInCheckpoints() int64 {
 	return 0
 }
 
+func (x *Forgetting) GetOtherCopies() int64 {
+	if x != nil {
+		return x.OtherCopies
+	}
+	return 0
+}
+
+func (x *Forgetting) GetBackupsExpire() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BackupsExpire
+	}
+	return nil
+}
+
+type ReapplyForgettingsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReapplyForgettingsRequest) Reset() {
+	*x = ReapplyForgettingsRequest{}
+	mi := &file_runink_v1_forgetting_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReapplyForgettingsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReapplyForgettingsRequest) ProtoMessage() {}
+
+func (x *ReapplyForgettingsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_forgetting_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReapplyForgettingsRequest.ProtoReflect.Descriptor instead.
+func (*ReapplyForgettingsRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{3}
+}
+
+type PurgeReplicaRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // the log index up to which deleted data must go
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeReplicaRequest) Reset() {
+	*x = PurgeReplicaRequest{}
+	mi := &file_runink_v1_forgetting_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeReplicaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeReplicaRequest) ProtoMessage() {}
+
+func (x *PurgeReplicaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_forgetting_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeReplicaRequest.ProtoReflect.Descriptor instead.
+func (*PurgeReplicaRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PurgeReplicaRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type PurgeReplicaResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeReplicaResponse) Reset() {
+	*x = PurgeReplicaResponse{}
+	mi := &file_runink_v1_forgetting_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeReplicaResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeReplicaResponse) ProtoMessage() {}
+
+func (x *PurgeReplicaResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_forgetting_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeReplicaResponse.ProtoReflect.Descriptor instead.
+func (*PurgeReplicaResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{5}
+}
+
+type PurgeNodeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Blobs         []string               `protobuf:"bytes,1,rep,name=blobs,proto3" json:"blobs,omitempty"` // digests of cached blobs
+	Logs          []*SliceKey            `protobuf:"bytes,2,rep,name=logs,proto3" json:"logs,omitempty"`   // attempts whose logs the node has
+	Done          uint64                 `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`  // if not 0, the DesiredState.purge for which the node has removed everything
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeNodeRequest) Reset() {
+	*x = PurgeNodeRequest{}
+	mi := &file_runink_v1_forgetting_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeNodeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeNodeRequest) ProtoMessage() {}
+
+func (x *PurgeNodeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_forgetting_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeNodeRequest.ProtoReflect.Descriptor instead.
+func (*PurgeNodeRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PurgeNodeRequest) GetBlobs() []string {
+	if x != nil {
+		return x.Blobs
+	}
+	return nil
+}
+
+func (x *PurgeNodeRequest) GetLogs() []*SliceKey {
+	if x != nil {
+		return x.Logs
+	}
+	return nil
+}
+
+func (x *PurgeNodeRequest) GetDone() uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+type PurgeNodeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Blobs         []string               `protobuf:"bytes,1,rep,name=blobs,proto3" json:"blobs,omitempty"` // those of the request that the node must remove
+	Logs          []*SliceKey            `protobuf:"bytes,2,rep,name=logs,proto3" json:"logs,omitempty"`   // those of the request that the node must remove
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeNodeResponse) Reset() {
+	*x = PurgeNodeResponse{}
+	mi := &file_runink_v1_forgetting_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeNodeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeNodeResponse) ProtoMessage() {}
+
+func (x *PurgeNodeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_forgetting_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeNodeResponse.ProtoReflect.Descriptor instead.
+func (*PurgeNodeResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PurgeNodeResponse) GetBlobs() []string {
+	if x != nil {
+		return x.Blobs
+	}
+	return nil
+}
+
+func (x *PurgeNodeResponse) GetLogs() []*SliceKey {
+	if x != nil {
+		return x.Logs
+	}
+	return nil
+}
+
 type ListForgettingsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"` // if empty, all of the caller's herds
@@ -341,7 +587,7 @@ type ListForgettingsRequest struct {
 
 func (x *ListForgettingsRequest) Reset() {
 	*x = ListForgettingsRequest{}
-	mi := &file_runink_v1_forgetting_proto_msgTypes[3]
+	mi := &file_runink_v1_forgetting_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -353,7 +599,7 @@ func (x *ListForgettingsRequest) String() string {
 func (*ListForgettingsRequest) ProtoMessage() {}
 
 func (x *ListForgettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_forgetting_proto_msgTypes[3]
+	mi := &file_runink_v1_forgetting_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -366,7 +612,7 @@ func (x *ListForgettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListForgettingsRequest.ProtoReflect.Descriptor instead.
 func (*ListForgettingsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListForgettingsRequest) GetHerd() string {
@@ -385,7 +631,7 @@ type ListForgettingsResponse struct {
 
 func (x *ListForgettingsResponse) Reset() {
 	*x = ListForgettingsResponse{}
-	mi := &file_runink_v1_forgetting_proto_msgTypes[4]
+	mi := &file_runink_v1_forgetting_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +643,7 @@ func (x *ListForgettingsResponse) String() string {
 func (*ListForgettingsResponse) ProtoMessage() {}
 
 func (x *ListForgettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_forgetting_proto_msgTypes[4]
+	mi := &file_runink_v1_forgetting_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +656,7 @@ func (x *ListForgettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListForgettingsResponse.ProtoReflect.Descriptor instead.
 func (*ListForgettingsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_forgetting_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListForgettingsResponse) GetForgettings() []*Forgetting {
@@ -424,7 +670,7 @@ var File_runink_v1_forgetting_proto protoreflect.FileDescriptor
 
 const file_runink_v1_forgetting_proto_rawDesc = "" +
 	"\n" +
-	"\x1arunink/v1/forgetting.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbd\x01\n" +
+	"\x1arunink/v1/forgetting.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\"\xbd\x01\n" +
 	"\rForgetRequest\x12\x1b\n" +
 	"\x04herd\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12*\n" +
 	"\x06values\x18\x02 \x03(\tB\x12\xbaH\x0f\x92\x01\f\b\x01\x10\xe8\a\"\x05r\x03(\x80\bR\x06values\x12\"\n" +
@@ -437,7 +683,7 @@ const file_runink_v1_forgetting_proto_rawDesc = "" +
 	"\x04rows\x18\x03 \x01(\x03R\x04rows\x12\x18\n" +
 	"\aremains\x18\x04 \x01(\tR\aremains\x12-\n" +
 	"\x06record\x18\x05 \x01(\v2\x15.runink.v1.ForgettingR\x06record\x12\"\n" +
-	"\rrows_by_words\x18\x06 \x01(\x03R\vrowsByWords\"\xa5\x03\n" +
+	"\rrows_by_words\x18\x06 \x01(\x03R\vrowsByWords\"\x8b\x04\n" +
 	"\n" +
 	"Forgetting\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -454,14 +700,30 @@ const file_runink_v1_forgetting_proto_rawDesc = "" +
 	" \x01(\x03R\vannotations\x12%\n" +
 	"\x0ecached_answers\x18\v \x01(\x03R\rcachedAnswers\x121\n" +
 	"\x15dead_letters_by_words\x18\f \x01(\x03R\x12deadLettersByWords\x12%\n" +
-	"\x0ein_checkpoints\x18\r \x01(\x03R\rinCheckpoints\",\n" +
+	"\x0ein_checkpoints\x18\r \x01(\x03R\rinCheckpoints\x12!\n" +
+	"\fother_copies\x18\x0e \x01(\x03R\votherCopies\x12A\n" +
+	"\x0ebackups_expire\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rbackupsExpire\"\x1b\n" +
+	"\x19ReapplyForgettingsRequest\"+\n" +
+	"\x13PurgeReplicaRequest\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"\x16\n" +
+	"\x14PurgeReplicaResponse\"{\n" +
+	"\x10PurgeNodeRequest\x12\x1f\n" +
+	"\x05blobs\x18\x01 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\xe8\aR\x05blobs\x122\n" +
+	"\x04logs\x18\x02 \x03(\v2\x13.runink.v1.SliceKeyB\t\xbaH\x06\x92\x01\x03\x10\xe8\aR\x04logs\x12\x12\n" +
+	"\x04done\x18\x03 \x01(\x04R\x04done\"R\n" +
+	"\x11PurgeNodeResponse\x12\x14\n" +
+	"\x05blobs\x18\x01 \x03(\tR\x05blobs\x12'\n" +
+	"\x04logs\x18\x02 \x03(\v2\x13.runink.v1.SliceKeyR\x04logs\",\n" +
 	"\x16ListForgettingsRequest\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\"R\n" +
 	"\x17ListForgettingsResponse\x127\n" +
-	"\vforgettings\x18\x01 \x03(\v2\x15.runink.v1.ForgettingR\vforgettings2\xa3\x01\n" +
+	"\vforgettings\x18\x01 \x03(\v2\x15.runink.v1.ForgettingR\vforgettings2\x91\x03\n" +
 	"\x11ForgettingService\x12?\n" +
 	"\x06Forget\x12\x18.runink.v1.ForgetRequest\x1a\x19.runink.v1.ForgetResponse0\x01\x12M\n" +
-	"\x04List\x12!.runink.v1.ListForgettingsRequest\x1a\".runink.v1.ListForgettingsResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x04List\x12!.runink.v1.ListForgettingsRequest\x1a\".runink.v1.ListForgettingsResponse\x12S\n" +
+	"\aReapply\x12$.runink.v1.ReapplyForgettingsRequest\x1a\".runink.v1.ListForgettingsResponse\x12O\n" +
+	"\fPurgeReplica\x12\x1e.runink.v1.PurgeReplicaRequest\x1a\x1f.runink.v1.PurgeReplicaResponse\x12F\n" +
+	"\tPurgeNode\x12\x1b.runink.v1.PurgeNodeRequest\x1a\x1c.runink.v1.PurgeNodeResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_forgetting_proto_rawDescOnce sync.Once
@@ -475,28 +737,43 @@ func file_runink_v1_forgetting_proto_rawDescGZIP() []byte {
 	return file_runink_v1_forgetting_proto_rawDescData
 }
 
-var file_runink_v1_forgetting_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_runink_v1_forgetting_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_runink_v1_forgetting_proto_goTypes = []any{
-	(*ForgetRequest)(nil),           // 0: runink.v1.ForgetRequest
-	(*ForgetResponse)(nil),          // 1: runink.v1.ForgetResponse
-	(*Forgetting)(nil),              // 2: runink.v1.Forgetting
-	(*ListForgettingsRequest)(nil),  // 3: runink.v1.ListForgettingsRequest
-	(*ListForgettingsResponse)(nil), // 4: runink.v1.ListForgettingsResponse
-	(*timestamppb.Timestamp)(nil),   // 5: google.protobuf.Timestamp
+	(*ForgetRequest)(nil),             // 0: runink.v1.ForgetRequest
+	(*ForgetResponse)(nil),            // 1: runink.v1.ForgetResponse
+	(*Forgetting)(nil),                // 2: runink.v1.Forgetting
+	(*ReapplyForgettingsRequest)(nil), // 3: runink.v1.ReapplyForgettingsRequest
+	(*PurgeReplicaRequest)(nil),       // 4: runink.v1.PurgeReplicaRequest
+	(*PurgeReplicaResponse)(nil),      // 5: runink.v1.PurgeReplicaResponse
+	(*PurgeNodeRequest)(nil),          // 6: runink.v1.PurgeNodeRequest
+	(*PurgeNodeResponse)(nil),         // 7: runink.v1.PurgeNodeResponse
+	(*ListForgettingsRequest)(nil),    // 8: runink.v1.ListForgettingsRequest
+	(*ListForgettingsResponse)(nil),   // 9: runink.v1.ListForgettingsResponse
+	(*timestamppb.Timestamp)(nil),     // 10: google.protobuf.Timestamp
+	(*SliceKey)(nil),                  // 11: runink.v1.SliceKey
 }
 var file_runink_v1_forgetting_proto_depIdxs = []int32{
-	2, // 0: runink.v1.ForgetResponse.record:type_name -> runink.v1.Forgetting
-	5, // 1: runink.v1.Forgetting.time:type_name -> google.protobuf.Timestamp
-	2, // 2: runink.v1.ListForgettingsResponse.forgettings:type_name -> runink.v1.Forgetting
-	0, // 3: runink.v1.ForgettingService.Forget:input_type -> runink.v1.ForgetRequest
-	3, // 4: runink.v1.ForgettingService.List:input_type -> runink.v1.ListForgettingsRequest
-	1, // 5: runink.v1.ForgettingService.Forget:output_type -> runink.v1.ForgetResponse
-	4, // 6: runink.v1.ForgettingService.List:output_type -> runink.v1.ListForgettingsResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	2,  // 0: runink.v1.ForgetResponse.record:type_name -> runink.v1.Forgetting
+	10, // 1: runink.v1.Forgetting.time:type_name -> google.protobuf.Timestamp
+	10, // 2: runink.v1.Forgetting.backups_expire:type_name -> google.protobuf.Timestamp
+	11, // 3: runink.v1.PurgeNodeRequest.logs:type_name -> runink.v1.SliceKey
+	11, // 4: runink.v1.PurgeNodeResponse.logs:type_name -> runink.v1.SliceKey
+	2,  // 5: runink.v1.ListForgettingsResponse.forgettings:type_name -> runink.v1.Forgetting
+	0,  // 6: runink.v1.ForgettingService.Forget:input_type -> runink.v1.ForgetRequest
+	8,  // 7: runink.v1.ForgettingService.List:input_type -> runink.v1.ListForgettingsRequest
+	3,  // 8: runink.v1.ForgettingService.Reapply:input_type -> runink.v1.ReapplyForgettingsRequest
+	4,  // 9: runink.v1.ForgettingService.PurgeReplica:input_type -> runink.v1.PurgeReplicaRequest
+	6,  // 10: runink.v1.ForgettingService.PurgeNode:input_type -> runink.v1.PurgeNodeRequest
+	1,  // 11: runink.v1.ForgettingService.Forget:output_type -> runink.v1.ForgetResponse
+	9,  // 12: runink.v1.ForgettingService.List:output_type -> runink.v1.ListForgettingsResponse
+	9,  // 13: runink.v1.ForgettingService.Reapply:output_type -> runink.v1.ListForgettingsResponse
+	5,  // 14: runink.v1.ForgettingService.PurgeReplica:output_type -> runink.v1.PurgeReplicaResponse
+	7,  // 15: runink.v1.ForgettingService.PurgeNode:output_type -> runink.v1.PurgeNodeResponse
+	11, // [11:16] is the sub-list for method output_type
+	6,  // [6:11] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_forgetting_proto_init() }
@@ -504,13 +781,14 @@ func file_runink_v1_forgetting_proto_init() {
 	if File_runink_v1_forgetting_proto != nil {
 		return
 	}
+	file_runink_v1_agent_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_forgetting_proto_rawDesc), len(file_runink_v1_forgetting_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

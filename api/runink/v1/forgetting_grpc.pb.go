@@ -19,8 +19,11 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ForgettingService_Forget_FullMethodName = "/runink.v1.ForgettingService/Forget"
-	ForgettingService_List_FullMethodName   = "/runink.v1.ForgettingService/List"
+	ForgettingService_Forget_FullMethodName       = "/runink.v1.ForgettingService/Forget"
+	ForgettingService_List_FullMethodName         = "/runink.v1.ForgettingService/List"
+	ForgettingService_Reapply_FullMethodName      = "/runink.v1.ForgettingService/Reapply"
+	ForgettingService_PurgeReplica_FullMethodName = "/runink.v1.ForgettingService/PurgeReplica"
+	ForgettingService_PurgeNode_FullMethodName    = "/runink.v1.ForgettingService/PurgeNode"
 )
 
 // ForgettingServiceClient is the client API for ForgettingService service.
@@ -29,12 +32,18 @@ const (
 //
 // ForgettingService erases the data that a cluster stores about a person.
 type ForgettingServiceClient interface {
-	// Forget deletes a data subject's rows from a herd's outputs, dead letters, checkpoints, annotations and cached
-	// answers. It sends one message for each location, followed by the record of the erasure. It is safe to repeat,
-	// and each call creates a record.
+	// Forget deletes what the cluster stores about a data subject for a herd. It sends one message for each location,
+	// followed by the record of the erasure. It is safe to repeat, and each call creates a record.
 	Forget(ctx context.Context, in *ForgetRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ForgetResponse], error)
 	// List returns a herd's erasure records, newest first.
 	List(ctx context.Context, in *ListForgettingsRequest, opts ...grpc.CallOption) (*ListForgettingsResponse, error)
+	// Reapply repeats the erasures that the last restore has undone, and returns their records. The leader also does
+	// so by itself. Call it after uploading a backup's artifacts.
+	Reapply(ctx context.Context, in *ReapplyForgettingsRequest, opts ...grpc.CallOption) (*ListForgettingsResponse, error)
+	// PurgeReplica makes the called control node remove erased data from its files. The leader calls it.
+	PurgeReplica(ctx context.Context, in *PurgeReplicaRequest, opts ...grpc.CallOption) (*PurgeReplicaResponse, error)
+	// PurgeNode tells the calling node which of its files hold data that the cluster has deleted.
+	PurgeNode(ctx context.Context, in *PurgeNodeRequest, opts ...grpc.CallOption) (*PurgeNodeResponse, error)
 }
 
 type forgettingServiceClient struct {
@@ -74,18 +83,54 @@ func (c *forgettingServiceClient) List(ctx context.Context, in *ListForgettingsR
 	return out, nil
 }
 
+func (c *forgettingServiceClient) Reapply(ctx context.Context, in *ReapplyForgettingsRequest, opts ...grpc.CallOption) (*ListForgettingsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListForgettingsResponse)
+	err := c.cc.Invoke(ctx, ForgettingService_Reapply_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *forgettingServiceClient) PurgeReplica(ctx context.Context, in *PurgeReplicaRequest, opts ...grpc.CallOption) (*PurgeReplicaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PurgeReplicaResponse)
+	err := c.cc.Invoke(ctx, ForgettingService_PurgeReplica_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *forgettingServiceClient) PurgeNode(ctx context.Context, in *PurgeNodeRequest, opts ...grpc.CallOption) (*PurgeNodeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PurgeNodeResponse)
+	err := c.cc.Invoke(ctx, ForgettingService_PurgeNode_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ForgettingServiceServer is the server API for ForgettingService service.
 // All implementations must embed UnimplementedForgettingServiceServer
 // for forward compatibility.
 //
 // ForgettingService erases the data that a cluster stores about a person.
 type ForgettingServiceServer interface {
-	// Forget deletes a data subject's rows from a herd's outputs, dead letters, checkpoints, annotations and cached
-	// answers. It sends one message for each location, followed by the record of the erasure. It is safe to repeat,
-	// and each call creates a record.
+	// Forget deletes what the cluster stores about a data subject for a herd. It sends one message for each location,
+	// followed by the record of the erasure. It is safe to repeat, and each call creates a record.
 	Forget(*ForgetRequest, grpc.ServerStreamingServer[ForgetResponse]) error
 	// List returns a herd's erasure records, newest first.
 	List(context.Context, *ListForgettingsRequest) (*ListForgettingsResponse, error)
+	// Reapply repeats the erasures that the last restore has undone, and returns their records. The leader also does
+	// so by itself. Call it after uploading a backup's artifacts.
+	Reapply(context.Context, *ReapplyForgettingsRequest) (*ListForgettingsResponse, error)
+	// PurgeReplica makes the called control node remove erased data from its files. The leader calls it.
+	PurgeReplica(context.Context, *PurgeReplicaRequest) (*PurgeReplicaResponse, error)
+	// PurgeNode tells the calling node which of its files hold data that the cluster has deleted.
+	PurgeNode(context.Context, *PurgeNodeRequest) (*PurgeNodeResponse, error)
 	mustEmbedUnimplementedForgettingServiceServer()
 }
 
@@ -101,6 +146,15 @@ func (UnimplementedForgettingServiceServer) Forget(*ForgetRequest, grpc.ServerSt
 }
 func (UnimplementedForgettingServiceServer) List(context.Context, *ListForgettingsRequest) (*ListForgettingsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
+}
+func (UnimplementedForgettingServiceServer) Reapply(context.Context, *ReapplyForgettingsRequest) (*ListForgettingsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Reapply not implemented")
+}
+func (UnimplementedForgettingServiceServer) PurgeReplica(context.Context, *PurgeReplicaRequest) (*PurgeReplicaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PurgeReplica not implemented")
+}
+func (UnimplementedForgettingServiceServer) PurgeNode(context.Context, *PurgeNodeRequest) (*PurgeNodeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PurgeNode not implemented")
 }
 func (UnimplementedForgettingServiceServer) mustEmbedUnimplementedForgettingServiceServer() {}
 func (UnimplementedForgettingServiceServer) testEmbeddedByValue()                           {}
@@ -152,6 +206,60 @@ func _ForgettingService_List_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ForgettingService_Reapply_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReapplyForgettingsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ForgettingServiceServer).Reapply(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ForgettingService_Reapply_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ForgettingServiceServer).Reapply(ctx, req.(*ReapplyForgettingsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ForgettingService_PurgeReplica_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PurgeReplicaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ForgettingServiceServer).PurgeReplica(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ForgettingService_PurgeReplica_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ForgettingServiceServer).PurgeReplica(ctx, req.(*PurgeReplicaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ForgettingService_PurgeNode_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PurgeNodeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ForgettingServiceServer).PurgeNode(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ForgettingService_PurgeNode_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ForgettingServiceServer).PurgeNode(ctx, req.(*PurgeNodeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ForgettingService_ServiceDesc is the grpc.ServiceDesc for ForgettingService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +270,18 @@ var ForgettingService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "List",
 			Handler:    _ForgettingService_List_Handler,
+		},
+		{
+			MethodName: "Reapply",
+			Handler:    _ForgettingService_Reapply_Handler,
+		},
+		{
+			MethodName: "PurgeReplica",
+			Handler:    _ForgettingService_PurgeReplica_Handler,
+		},
+		{
+			MethodName: "PurgeNode",
+			Handler:    _ForgettingService_PurgeNode_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -2133,6 +2133,7 @@ type AuditEntry struct {
 	Outcome       string                 `protobuf:"bytes,5,opt,name=outcome,proto3" json:"outcome,omitempty"`                                                                         // ok, or the error kind if the command was rejected
 	RequestId     string                 `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`                                                    // request ID of the mutation
 	Detail        map[string]string      `protobuf:"bytes,7,rep,name=detail,proto3" json:"detail,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // command-specific details
+	PrincipalName string                 `protobuf:"bytes,8,opt,name=principal_name,json=principalName,proto3" json:"principal_name,omitempty"`                                        // if the principal is an API key that still exists, the name of that key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2216,6 +2217,203 @@ func (x *AuditEntry) GetDetail() map[string]string {
 	return nil
 }
 
+func (x *AuditEntry) GetPrincipalName() string {
+	if x != nil {
+		return x.PrincipalName
+	}
+	return ""
+}
+
+type RecordReadsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Idempotency key. A retry with the same ID adds no second batch.
+	RequestId     string      `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd          string      `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`   // herd that owns the data; empty for the cluster's own data
+	Reads         []*DataRead `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"` // one batch
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordReadsRequest) Reset() {
+	*x = RecordReadsRequest{}
+	mi := &file_runink_v1_identity_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordReadsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordReadsRequest) ProtoMessage() {}
+
+func (x *RecordReadsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordReadsRequest.ProtoReflect.Descriptor instead.
+func (*RecordReadsRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *RecordReadsRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RecordReadsRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *RecordReadsRequest) GetReads() []*DataRead {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
+// DataRead counts equal reads.
+type DataRead struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Time          *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`           // of the first read
+	Principal     string                 `protobuf:"bytes,2,opt,name=principal,proto3" json:"principal,omitempty"` // the reader
+	Kind          string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`           // table, artifact, annotations, log or backup
+	Object        string                 `protobuf:"bytes,4,opt,name=object,proto3" json:"object,omitempty"`       // what was read, such as the name of a table
+	Run           string                 `protobuf:"bytes,5,opt,name=run,proto3" json:"run,omitempty"`             // the run that the object belongs to, if any
+	Masked        bool                   `protobuf:"varint,6,opt,name=masked,proto3" json:"masked,omitempty"`      // the reader received a masked copy
+	Count         int64                  `protobuf:"varint,7,opt,name=count,proto3" json:"count,omitempty"`        // number of reads
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DataRead) Reset() {
+	*x = DataRead{}
+	mi := &file_runink_v1_identity_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DataRead) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DataRead) ProtoMessage() {}
+
+func (x *DataRead) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DataRead.ProtoReflect.Descriptor instead.
+func (*DataRead) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *DataRead) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *DataRead) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *DataRead) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *DataRead) GetObject() string {
+	if x != nil {
+		return x.Object
+	}
+	return ""
+}
+
+func (x *DataRead) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *DataRead) GetMasked() bool {
+	if x != nil {
+		return x.Masked
+	}
+	return false
+}
+
+func (x *DataRead) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+type RecordReadsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordReadsResponse) Reset() {
+	*x = RecordReadsResponse{}
+	mi := &file_runink_v1_identity_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordReadsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordReadsResponse) ProtoMessage() {}
+
+func (x *RecordReadsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordReadsResponse.ProtoReflect.Descriptor instead.
+func (*RecordReadsResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{39}
+}
+
 type ListAuditRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	After       uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`                                // only entries with a greater index
@@ -2224,14 +2422,18 @@ type ListAuditRequest struct {
 	NewestFirst bool                   `protobuf:"varint,4,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"` // the default order is oldest first
 	// With newest_first, return only entries with a smaller index, to get the next page. If it is 0, the page starts
 	// at the newest entry. All entries that share the page's last index are returned, even if that exceeds the limit.
-	Before        uint64 `protobuf:"varint,5,opt,name=before,proto3" json:"before,omitempty"`
+	Before        uint64                 `protobuf:"varint,5,opt,name=before,proto3" json:"before,omitempty"`
+	Principal     string                 `protobuf:"bytes,6,opt,name=principal,proto3" json:"principal,omitempty"` // only entries whose principal or principal_name contains this text
+	Object        string                 `protobuf:"bytes,7,opt,name=object,proto3" json:"object,omitempty"`       // only entries with a detail that contains this text, such as a table, a run or a node
+	Since         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`         // only entries from this time on
+	Until         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=until,proto3" json:"until,omitempty"`         // only entries before this time
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[37]
+	mi := &file_runink_v1_identity_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2445,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[37]
+	mi := &file_runink_v1_identity_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2458,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListAuditRequest) GetAfter() uint64 {
@@ -2294,16 +2496,46 @@ func (x *ListAuditRequest) GetBefore() uint64 {
 	return 0
 }
 
+func (x *ListAuditRequest) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *ListAuditRequest) GetObject() string {
+	if x != nil {
+		return x.Object
+	}
+	return ""
+}
+
+func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *ListAuditRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
 type ListAuditResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Entries       []*AuditEntry          `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"` // one page of entries
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Entries []*AuditEntry          `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"` // one page of entries
+	// The highest index of an entry that retention has removed, or 0. A reader whose after is lower has missed entries.
+	RemovedTo     uint64 `protobuf:"varint,2,opt,name=removed_to,json=removedTo,proto3" json:"removed_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[38]
+	mi := &file_runink_v1_identity_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2547,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[38]
+	mi := &file_runink_v1_identity_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2560,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -2336,6 +2568,13 @@ func (x *ListAuditResponse) GetEntries() []*AuditEntry {
 		return x.Entries
 	}
 	return nil
+}
+
+func (x *ListAuditResponse) GetRemovedTo() uint64 {
+	if x != nil {
+		return x.RemovedTo
+	}
+	return 0
 }
 
 var File_runink_v1_identity_proto protoreflect.FileDescriptor
@@ -2496,7 +2735,7 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1b\n" +
 	"\x04path\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04path\"\x16\n" +
-	"\x14DeleteSecretResponse\"\xb7\x02\n" +
+	"\x14DeleteSecretResponse\"\xde\x02\n" +
 	"\n" +
 	"AuditEntry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12.\n" +
@@ -2506,19 +2745,40 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\aoutcome\x18\x05 \x01(\tR\aoutcome\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x06 \x01(\tR\trequestId\x129\n" +
-	"\x06detail\x18\a \x03(\v2!.runink.v1.AuditEntry.DetailEntryR\x06detail\x1a9\n" +
+	"\x06detail\x18\a \x03(\v2!.runink.v1.AuditEntry.DetailEntryR\x06detail\x12%\n" +
+	"\x0eprincipal_name\x18\b \x01(\tR\rprincipalName\x1a9\n" +
 	"\vDetailEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9d\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"{\n" +
+	"\x12RecordReadsRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x12\n" +
+	"\x04herd\x18\x02 \x01(\tR\x04herd\x12)\n" +
+	"\x05reads\x18\x03 \x03(\v2\x13.runink.v1.DataReadR\x05reads\"\xc4\x01\n" +
+	"\bDataRead\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1c\n" +
+	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06object\x18\x04 \x01(\tR\x06object\x12\x10\n" +
+	"\x03run\x18\x05 \x01(\tR\x03run\x12\x16\n" +
+	"\x06masked\x18\x06 \x01(\bR\x06masked\x12\x14\n" +
+	"\x05count\x18\a \x01(\x03R\x05count\"\x15\n" +
+	"\x13RecordReadsResponse\"\xb7\x02\n" +
 	"\x10ListAuditRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12 \n" +
 	"\x05limit\x18\x02 \x01(\x05B\n" +
 	"\xbaH\a\x1a\x05\x18\xe8\a(\x00R\x05limit\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12!\n" +
 	"\fnewest_first\x18\x04 \x01(\bR\vnewestFirst\x12\x16\n" +
-	"\x06before\x18\x05 \x01(\x04R\x06before\"D\n" +
+	"\x06before\x18\x05 \x01(\x04R\x06before\x12\x1c\n" +
+	"\tprincipal\x18\x06 \x01(\tR\tprincipal\x12\x16\n" +
+	"\x06object\x18\a \x01(\tR\x06object\x120\n" +
+	"\x05since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"c\n" +
 	"\x11ListAuditResponse\x12/\n" +
-	"\aentries\x18\x01 \x03(\v2\x15.runink.v1.AuditEntryR\aentries2\xeb\x02\n" +
+	"\aentries\x18\x01 \x03(\v2\x15.runink.v1.AuditEntryR\aentries\x12\x1d\n" +
+	"\n" +
+	"removed_to\x18\x02 \x01(\x04R\tremovedTo2\xeb\x02\n" +
 	"\vHerdService\x121\n" +
 	"\x03Put\x12\x19.runink.v1.PutHerdRequest\x1a\x0f.runink.v1.Herd\x121\n" +
 	"\x03Get\x12\x19.runink.v1.GetHerdRequest\x1a\x0f.runink.v1.Herd\x12A\n" +
@@ -2541,9 +2801,10 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\x03Put\x12\x1b.runink.v1.PutSecretRequest\x1a\x11.runink.v1.Secret\x12E\n" +
 	"\x04List\x12\x1d.runink.v1.ListSecretsRequest\x1a\x1e.runink.v1.ListSecretsResponse\x12I\n" +
 	"\x06Delete\x12\x1e.runink.v1.DeleteSecretRequest\x1a\x1f.runink.v1.DeleteSecretResponse\x129\n" +
-	"\x05Limit\x12\x1d.runink.v1.LimitSecretRequest\x1a\x11.runink.v1.Secret2Q\n" +
+	"\x05Limit\x12\x1d.runink.v1.LimitSecretRequest\x1a\x11.runink.v1.Secret2\x9f\x01\n" +
 	"\fAuditService\x12A\n" +
-	"\x04List\x12\x1b.runink.v1.ListAuditRequest\x1a\x1c.runink.v1.ListAuditResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x04List\x12\x1b.runink.v1.ListAuditRequest\x1a\x1c.runink.v1.ListAuditResponse\x12L\n" +
+	"\vRecordReads\x12\x1d.runink.v1.RecordReadsRequest\x1a\x1e.runink.v1.RecordReadsResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_identity_proto_rawDescOnce sync.Once
@@ -2557,7 +2818,7 @@ func file_runink_v1_identity_proto_rawDescGZIP() []byte {
 	return file_runink_v1_identity_proto_rawDescData
 }
 
-var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_runink_v1_identity_proto_goTypes = []any{
 	(*HerdMaskRequest)(nil),       // 0: runink.v1.HerdMaskRequest
 	(*HerdEgressRequest)(nil),     // 1: runink.v1.HerdEgressRequest
@@ -2596,80 +2857,89 @@ var file_runink_v1_identity_proto_goTypes = []any{
 	(*DeleteSecretRequest)(nil),   // 34: runink.v1.DeleteSecretRequest
 	(*DeleteSecretResponse)(nil),  // 35: runink.v1.DeleteSecretResponse
 	(*AuditEntry)(nil),            // 36: runink.v1.AuditEntry
-	(*ListAuditRequest)(nil),      // 37: runink.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),     // 38: runink.v1.ListAuditResponse
-	nil,                           // 39: runink.v1.WhoAmIResponse.RolesEntry
-	nil,                           // 40: runink.v1.AuditEntry.DetailEntry
-	(*Resources)(nil),             // 41: runink.v1.Resources
-	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+	(*RecordReadsRequest)(nil),    // 37: runink.v1.RecordReadsRequest
+	(*DataRead)(nil),              // 38: runink.v1.DataRead
+	(*RecordReadsResponse)(nil),   // 39: runink.v1.RecordReadsResponse
+	(*ListAuditRequest)(nil),      // 40: runink.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),     // 41: runink.v1.ListAuditResponse
+	nil,                           // 42: runink.v1.WhoAmIResponse.RolesEntry
+	nil,                           // 43: runink.v1.AuditEntry.DetailEntry
+	(*Resources)(nil),             // 44: runink.v1.Resources
+	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
 }
 var file_runink_v1_identity_proto_depIdxs = []int32{
-	41, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
-	41, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
+	44, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
+	44, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
 	2,  // 2: runink.v1.PutHerdRequest.herd:type_name -> runink.v1.Herd
 	2,  // 3: runink.v1.ListHerdsResponse.herds:type_name -> runink.v1.Herd
-	42, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
-	42, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
+	45, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
+	45, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
 	9,  // 6: runink.v1.ListOperatorsResponse.operators:type_name -> runink.v1.Operator
-	42, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
-	39, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
+	45, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
+	42, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
 	20, // 9: runink.v1.WhoCanResponse.holders:type_name -> runink.v1.RoleHolder
-	42, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
-	42, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
+	45, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
+	45, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
 	21, // 12: runink.v1.CreateKeyResponse.key:type_name -> runink.v1.Key
 	21, // 13: runink.v1.ListKeysResponse.keys:type_name -> runink.v1.Key
-	42, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
+	45, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
 	29, // 15: runink.v1.ListSecretsResponse.secrets:type_name -> runink.v1.Secret
-	42, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
-	40, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
-	36, // 18: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
-	3,  // 19: runink.v1.HerdService.Put:input_type -> runink.v1.PutHerdRequest
-	4,  // 20: runink.v1.HerdService.Get:input_type -> runink.v1.GetHerdRequest
-	5,  // 21: runink.v1.HerdService.List:input_type -> runink.v1.ListHerdsRequest
-	7,  // 22: runink.v1.HerdService.Delete:input_type -> runink.v1.DeleteHerdRequest
-	1,  // 23: runink.v1.HerdService.Egress:input_type -> runink.v1.HerdEgressRequest
-	0,  // 24: runink.v1.HerdService.Mask:input_type -> runink.v1.HerdMaskRequest
-	14, // 25: runink.v1.IdentityService.WhoAmI:input_type -> runink.v1.WhoAmIRequest
-	16, // 26: runink.v1.IdentityService.CanI:input_type -> runink.v1.CanIRequest
-	18, // 27: runink.v1.IdentityService.WhoCan:input_type -> runink.v1.WhoCanRequest
-	22, // 28: runink.v1.IdentityService.CreateKey:input_type -> runink.v1.CreateKeyRequest
-	24, // 29: runink.v1.IdentityService.ListKeys:input_type -> runink.v1.ListKeysRequest
-	26, // 30: runink.v1.IdentityService.RenewKey:input_type -> runink.v1.RenewKeyRequest
-	27, // 31: runink.v1.IdentityService.RevokeKey:input_type -> runink.v1.RevokeKeyRequest
-	10, // 32: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
-	12, // 33: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
-	13, // 34: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
-	31, // 35: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
-	32, // 36: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
-	34, // 37: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
-	30, // 38: runink.v1.SecretService.Limit:input_type -> runink.v1.LimitSecretRequest
-	37, // 39: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
-	2,  // 40: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
-	2,  // 41: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
-	6,  // 42: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
-	8,  // 43: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
-	2,  // 44: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
-	2,  // 45: runink.v1.HerdService.Mask:output_type -> runink.v1.Herd
-	15, // 46: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
-	17, // 47: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
-	19, // 48: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
-	23, // 49: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
-	25, // 50: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
-	21, // 51: runink.v1.IdentityService.RenewKey:output_type -> runink.v1.Key
-	28, // 52: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
-	11, // 53: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
-	9,  // 54: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
-	9,  // 55: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
-	29, // 56: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
-	33, // 57: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
-	35, // 58: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
-	29, // 59: runink.v1.SecretService.Limit:output_type -> runink.v1.Secret
-	38, // 60: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
-	40, // [40:61] is the sub-list for method output_type
-	19, // [19:40] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	45, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
+	43, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
+	38, // 18: runink.v1.RecordReadsRequest.reads:type_name -> runink.v1.DataRead
+	45, // 19: runink.v1.DataRead.time:type_name -> google.protobuf.Timestamp
+	45, // 20: runink.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	45, // 21: runink.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	36, // 22: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
+	3,  // 23: runink.v1.HerdService.Put:input_type -> runink.v1.PutHerdRequest
+	4,  // 24: runink.v1.HerdService.Get:input_type -> runink.v1.GetHerdRequest
+	5,  // 25: runink.v1.HerdService.List:input_type -> runink.v1.ListHerdsRequest
+	7,  // 26: runink.v1.HerdService.Delete:input_type -> runink.v1.DeleteHerdRequest
+	1,  // 27: runink.v1.HerdService.Egress:input_type -> runink.v1.HerdEgressRequest
+	0,  // 28: runink.v1.HerdService.Mask:input_type -> runink.v1.HerdMaskRequest
+	14, // 29: runink.v1.IdentityService.WhoAmI:input_type -> runink.v1.WhoAmIRequest
+	16, // 30: runink.v1.IdentityService.CanI:input_type -> runink.v1.CanIRequest
+	18, // 31: runink.v1.IdentityService.WhoCan:input_type -> runink.v1.WhoCanRequest
+	22, // 32: runink.v1.IdentityService.CreateKey:input_type -> runink.v1.CreateKeyRequest
+	24, // 33: runink.v1.IdentityService.ListKeys:input_type -> runink.v1.ListKeysRequest
+	26, // 34: runink.v1.IdentityService.RenewKey:input_type -> runink.v1.RenewKeyRequest
+	27, // 35: runink.v1.IdentityService.RevokeKey:input_type -> runink.v1.RevokeKeyRequest
+	10, // 36: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
+	12, // 37: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
+	13, // 38: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
+	31, // 39: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
+	32, // 40: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
+	34, // 41: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
+	30, // 42: runink.v1.SecretService.Limit:input_type -> runink.v1.LimitSecretRequest
+	40, // 43: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
+	37, // 44: runink.v1.AuditService.RecordReads:input_type -> runink.v1.RecordReadsRequest
+	2,  // 45: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
+	2,  // 46: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
+	6,  // 47: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
+	8,  // 48: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
+	2,  // 49: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
+	2,  // 50: runink.v1.HerdService.Mask:output_type -> runink.v1.Herd
+	15, // 51: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
+	17, // 52: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
+	19, // 53: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
+	23, // 54: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
+	25, // 55: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
+	21, // 56: runink.v1.IdentityService.RenewKey:output_type -> runink.v1.Key
+	28, // 57: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
+	11, // 58: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
+	9,  // 59: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
+	9,  // 60: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
+	29, // 61: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
+	33, // 62: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
+	35, // 63: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
+	29, // 64: runink.v1.SecretService.Limit:output_type -> runink.v1.Secret
+	41, // 65: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
+	39, // 66: runink.v1.AuditService.RecordReads:output_type -> runink.v1.RecordReadsResponse
+	45, // [45:67] is the sub-list for method output_type
+	23, // [23:45] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_identity_proto_init() }
@@ -2684,7 +2954,7 @@ func file_runink_v1_identity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_identity_proto_rawDesc), len(file_runink_v1_identity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

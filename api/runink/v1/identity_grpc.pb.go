@@ -1029,17 +1029,20 @@ var SecretService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	AuditService_List_FullMethodName = "/runink.v1.AuditService/List"
+	AuditService_List_FullMethodName        = "/runink.v1.AuditService/List"
+	AuditService_RecordReads_FullMethodName = "/runink.v1.AuditService/RecordReads"
 )
 
 // AuditServiceClient is the client API for AuditService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AuditService reads the audit log, which records every mutation and every secret read.
+// AuditService reads the audit log, which records every mutation, and every read of a secret or of data.
 type AuditServiceClient interface {
 	// List returns one page of the audit log.
 	List(ctx context.Context, in *ListAuditRequest, opts ...grpc.CallOption) (*ListAuditResponse, error)
+	// RecordReads stores the reads of data that a control node has served. Only control nodes may call it.
+	RecordReads(ctx context.Context, in *RecordReadsRequest, opts ...grpc.CallOption) (*RecordReadsResponse, error)
 }
 
 type auditServiceClient struct {
@@ -1060,14 +1063,26 @@ func (c *auditServiceClient) List(ctx context.Context, in *ListAuditRequest, opt
 	return out, nil
 }
 
+func (c *auditServiceClient) RecordReads(ctx context.Context, in *RecordReadsRequest, opts ...grpc.CallOption) (*RecordReadsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordReadsResponse)
+	err := c.cc.Invoke(ctx, AuditService_RecordReads_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AuditServiceServer is the server API for AuditService service.
 // All implementations must embed UnimplementedAuditServiceServer
 // for forward compatibility.
 //
-// AuditService reads the audit log, which records every mutation and every secret read.
+// AuditService reads the audit log, which records every mutation, and every read of a secret or of data.
 type AuditServiceServer interface {
 	// List returns one page of the audit log.
 	List(context.Context, *ListAuditRequest) (*ListAuditResponse, error)
+	// RecordReads stores the reads of data that a control node has served. Only control nodes may call it.
+	RecordReads(context.Context, *RecordReadsRequest) (*RecordReadsResponse, error)
 	mustEmbedUnimplementedAuditServiceServer()
 }
 
@@ -1080,6 +1095,9 @@ type UnimplementedAuditServiceServer struct{}
 
 func (UnimplementedAuditServiceServer) List(context.Context, *ListAuditRequest) (*ListAuditResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
+}
+func (UnimplementedAuditServiceServer) RecordReads(context.Context, *RecordReadsRequest) (*RecordReadsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordReads not implemented")
 }
 func (UnimplementedAuditServiceServer) mustEmbedUnimplementedAuditServiceServer() {}
 func (UnimplementedAuditServiceServer) testEmbeddedByValue()                      {}
@@ -1120,6 +1138,24 @@ func _AuditService_List_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AuditService_RecordReads_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordReadsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AuditServiceServer).RecordReads(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AuditService_RecordReads_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AuditServiceServer).RecordReads(ctx, req.(*RecordReadsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AuditService_ServiceDesc is the grpc.ServiceDesc for AuditService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1130,6 +1166,10 @@ var AuditService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "List",
 			Handler:    _AuditService_List_Handler,
+		},
+		{
+			MethodName: "RecordReads",
+			Handler:    _AuditService_RecordReads_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -30,7 +30,7 @@ type QueryTable struct {
 	Rows    int64                  `protobuf:"varint,3,opt,name=rows,proto3" json:"rows,omitempty"`       // number of rows
 	Bytes   int64                  `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`     // size of the stored Parquet files
 	Schema  []byte                 `protobuf:"bytes,5,opt,name=schema,proto3" json:"schema,omitempty"`    // the columns in the compiler's JSON form
-	Files   []string               `protobuf:"bytes,6,rep,name=files,proto3" json:"files,omitempty"`      // digests of the stored files, in the order of their rows; only Resolve sets them
+	Files   []string               `protobuf:"bytes,6,rep,name=files,proto3" json:"files,omitempty"`      // opaque names of the stored files, in the order of their rows; only Resolve sets them
 	// Identifies the masks that the caller's copies have, and is empty if there are none. The digest of a file and this value
 	// together determine the content of its copy.
 	Masks      string `protobuf:"bytes,7,opt,name=masks,proto3" json:"masks,omitempty"`
@@ -480,7 +480,7 @@ type ReadQueryFilesRequest struct {
 	Query         uint64                 `protobuf:"varint,2,opt,name=query,proto3" json:"query,omitempty"` // from Resolve
 	Table         string                 `protobuf:"bytes,3,opt,name=table,proto3" json:"table,omitempty"`  // name from Resolve
 	Masks         string                 `protobuf:"bytes,4,opt,name=masks,proto3" json:"masks,omitempty"`  // from Resolve; the call fails if the caller's masks have changed since
-	Files         []string               `protobuf:"bytes,5,rep,name=files,proto3" json:"files,omitempty"`  // digests from Resolve
+	Files         []string               `protobuf:"bytes,5,rep,name=files,proto3" json:"files,omitempty"`  // names from Resolve
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

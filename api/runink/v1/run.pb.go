@@ -1555,6 +1555,7 @@ type RunOutput struct {
 	Bytes int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"` // total over all parts
 	// The rows are only in the external system. The parts have no digest, and bytes is the size of the files.
 	External      bool `protobuf:"varint,6,opt,name=external,proto3" json:"external,omitempty"`
+	IsPublic      bool `protobuf:"varint,7,opt,name=is_public,json=isPublic,proto3" json:"is_public,omitempty"` // the output has no unmasked personal data, according to the current marks; only RunService.Get sets it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1627,6 +1628,13 @@ func (x *RunOutput) GetBytes() int64 {
 func (x *RunOutput) GetExternal() bool {
 	if x != nil {
 		return x.External
+	}
+	return false
+}
+
+func (x *RunOutput) GetIsPublic() bool {
+	if x != nil {
+		return x.IsPublic
 	}
 	return false
 }
@@ -3145,14 +3153,15 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12.\n" +
 	"\x06status\x18\x04 \x01(\v2\x16.runink.v1.SliceStatusR\x06status\x12\x12\n" +
 	"\x04role\x18\x05 \x01(\tR\x04role\x12\x18\n" +
-	"\amembers\x18\x06 \x03(\tR\amembers\"\xa6\x01\n" +
+	"\amembers\x18\x06 \x03(\tR\amembers\"\xc3\x01\n" +
 	"\tRunOutput\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x10\n" +
 	"\x03uri\x18\x02 \x01(\tR\x03uri\x12+\n" +
 	"\x05parts\x18\x03 \x03(\v2\x15.runink.v1.OutputPartR\x05parts\x12\x12\n" +
 	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x1a\n" +
-	"\bexternal\x18\x06 \x01(\bR\bexternal\"\x83\x04\n" +
+	"\bexternal\x18\x06 \x01(\bR\bexternal\x12\x1b\n" +
+	"\tis_public\x18\a \x01(\bR\bisPublic\"\x83\x04\n" +
 	"\x10SubmitRunRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +

@@ -194,3 +194,22 @@ func TestMarksSurviveARestoreOfTheCluster(t *testing.T) {
 		t.Errorf("the marked tables are %q", got)
 	}
 }
+
+func TestOutputIsPublicUntilItIsMarked(t *testing.T) {
+	s := newSite(inprocess.OneNode(t))
+	id := s.run(pipeline{Name: "tagged", Text: "tagged\n", File: "tagged.jsonl", Writes: []string{"tagged"}}).Id
+	isPublic := func() bool {
+		run, err := s.Runs().Get(s.Context(), &v1.GetRunRequest{Id: id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return run.Outputs[0].IsPublic
+	}
+	if !isPublic() {
+		t.Error("an output without marks is not public")
+	}
+	s.setTag("tagged", &v1.CatalogEdit{AddTags: []string{"pii"}})
+	if isPublic() {
+		t.Error("a marked output is public")
+	}
+}

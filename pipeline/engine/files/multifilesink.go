@@ -273,8 +273,8 @@ func (s *MultiFileSink) closeArchive() error {
 // slice, so Unpack rejects any file whose name does not match uri.
 //
 // Errors: Corrupt if the archive contains such a file. In that case nothing is written.
-func Unpack(ctx context.Context, archive *os.File, dir, uri string) error {
-	s := &MultiFileSink{Dir: dir, Mode: ModeShared, archive: archive, namePattern: fileNamePattern(uri)}
+func Unpack(ctx context.Context, archive *os.File, dir, uri string, mode os.FileMode) error {
+	s := &MultiFileSink{Dir: dir, Mode: mode, archive: archive, namePattern: fileNamePattern(uri)}
 	info, err := archive.Stat()
 	if err != nil {
 		return errors.Join(WrapError("prepare output", err), archive.Close())

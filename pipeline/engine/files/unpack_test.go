@@ -42,7 +42,7 @@ func TestUnpackRejectsForeignNames(t *testing.T) {
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
-		err = Unpack(t.Context(), archive, dir, c.uri)
+		err = Unpack(t.Context(), archive, dir, c.uri, ModeShared)
 		if c.ok != (err == nil) || err != nil && !errors.Is(err, errs.Corrupt) {
 			t.Errorf("Unpack(%s) with entry %q = %v, want success = %t, or else Corrupt", c.uri, c.name, err, c.ok)
 		}

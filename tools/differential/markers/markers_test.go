@@ -30,6 +30,7 @@ func TestNoMarkerLeaks(t *testing.T) {
 				if seed == from {
 					h.checkThatRunnersFindMarkers()
 				}
+				h.forget()
 			}
 		})
 	}
