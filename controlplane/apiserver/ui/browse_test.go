@@ -326,15 +326,19 @@ func TestOperatorPages(t *testing.T) {
 		t.Errorf("login ended at %s, want the queue page with the waiting run:\n%s", at, body)
 	}
 	for path, want := range map[string]string{
-		"/ui/herds":                               `id="herd-analytics"`,
-		"/ui/control":                             `responding</span></td><td class="number wide">0</td>`,
-		"/ui/events?kind=run":                     "/ui/runs/" + id,
-		"/ui/events?kind=run&herd=%3Cb%3E":        `value="&lt;b&gt;"`,
-		"/ui/audit":                               "runs.submit",
-		"/ui/audit?action=runs.submit":            id,
-		"/ui/audit?action=%3Cb%3E":                "No entries match",
-		"/ui/audit?action=runs.submit&after=1":    "First page",
-		"/ui/audit?after=" + url.QueryEscape("x"): "invalid entry number",
+		"/ui/herds":                        `id="herd-analytics"`,
+		"/ui/control":                      `responding</span></td><td class="number wide">0</td>`,
+		"/ui/events?kind=run":              "/ui/runs/" + id,
+		"/ui/events?kind=run&herd=%3Cb%3E": `value="&lt;b&gt;"`,
+		"/ui/audit":                        "runs.submit",
+		"/ui/audit?action=runs.submit":     id,
+		"/ui/audit?by=alice&from=2020-01-01&object=" + id: "runs.submit",
+		"/ui/audit?by=nobody":                             "No entries match",
+		"/ui/audit?to=2020-01-01":                         "No entries match",
+		"/ui/audit?from=today":                            "is not a date",
+		"/ui/audit?action=%3Cb%3E":                        "No entries match",
+		"/ui/audit?action=runs.submit&after=1":            "First page",
+		"/ui/audit?after=" + url.QueryEscape("x"):         "invalid entry number",
 	} {
 		if _, body := b.Do(http.MethodGet, path, nil); !strings.Contains(body, want) {
 			t.Errorf("%s does not contain %q:\n%s", path, want, body)
