@@ -7,6 +7,6 @@ import "embed"
 // Source contains the source files of the packages that the slice runtime imports.
 //
 //go:embed blobdir checkpoint egress errs fault filearchive filelist fsx heap/pages lazyregexp llmhost mapsx pause plan retry running
-//go:embed slicechan slicesx spell trust/seal types units wake
-//go:embed data/annotation data/csvrow data/deadletter data/logicaltype data/member data/pii data/quality data/table
+//go:embed slicechan slicesx spell template trust/seal types units wake
+//go:embed data/annotation data/csvrow data/deadletter data/logicaltype data/member data/pii data/quality data/spreadsheet data/table
 var Source embed.FS
