@@ -41,6 +41,23 @@ func (p *project) reload(revision int, partitions ...plan.Period) {
 	p.checkRebuild()
 }
 
+// outputFiles returns the digests of what the herd's runs have written.
+func (c *cluster) outputFiles(ctx context.Context) (digests []string) {
+	runs := v1.NewRunServiceClient(c.api)
+	list, err := call(ctx, runs.List, &v1.ListRunsRequest{Herd: herd})
+	c.must(err)
+	for _, listed := range list.Runs {
+		run, err := call(ctx, runs.Get, &v1.GetRunRequest{Id: listed.Id})
+		c.must(err)
+		for _, output := range run.Outputs {
+			for _, part := range output.Parts {
+				digests = append(digests, part.Digest)
+			}
+		}
+	}
+	return digests
+}
+
 func TestBackupHasTheTablesAndTheirSchedules(t *testing.T) {
 	simulate(t, 1, func(c *cluster) {
 		ctx := c.t.Context()
@@ -49,12 +66,12 @@ func TestBackupHasTheTablesAndTheirSchedules(t *testing.T) {
 		p, days := c.loadThreeDays()
 		c.startBackups()
 		saved := c.awaitBackup()
-		for _, table := range []string{"raw", "clean", "report"} {
-			resolved, err := call(ctx, v1.NewQueryServiceClient(c.api).Resolve, &v1.ResolveQueryRequest{Herd: herd, Tables: []*v1.TableReference{{Candidates: []string{table}}}})
-			c.must(err)
-			for _, digest := range resolved.Tables[0].Files {
-				c.must(c.checkSavedArtifact(saved, digest))
-			}
+		files := c.outputFiles(ctx)
+		if len(files) < 2*len(days)+1 {
+			t.Errorf("the three tables have only the files %q", files)
+		}
+		for _, digest := range files {
+			c.must(c.checkSavedArtifact(saved, digest))
 		}
 
 		p.reload(1, days[1])
