@@ -144,6 +144,17 @@ func (s *subject) paramsWithSubject(params map[string]string) map[string]string 
 	return redacted
 }
 
+// fileNamesWithSubject returns the redacted names of uploaded files, by source. They serve only for display.
+func (s *subject) fileNamesWithSubject(inputs []model.Input) map[string]string {
+	redacted := map[string]string{}
+	for _, in := range inputs {
+		if s.isNamedIn(in.File) {
+			redacted[in.Block] = erasedText
+		}
+	}
+	return redacted
+}
+
 func (w *sweep) eraseCode(ctx context.Context, r *storedRun) error {
 	b, err := w.searchBundle(ctx, r.BundleDigest)
 	if err != nil {
@@ -158,11 +169,11 @@ func (w *sweep) eraseCode(ctx context.Context, r *storedRun) error {
 			return err
 		}
 	}
-	change := stripping{Run: r.ID, Params: w.paramsWithSubject(r.Params)}
+	change := stripping{Run: r.ID, Params: w.paramsWithSubject(r.Params), Files: w.fileNamesWithSubject(r.Inputs)}
 	maps.DeleteFunc(change.Params, func(name, _ string) bool { // Such a parameter is part of the name of a dataset.
 		return slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return strings.Contains(b.URI, "${"+name+"}") })
 	})
-	if b.redacted == nil && len(change.Params) == 0 {
+	if b.redacted == nil && len(change.Params)+len(change.Files) == 0 {
 		return nil
 	}
 	if isInUse, err := r.definesStream(); err != nil || isInUse {
@@ -185,7 +196,7 @@ func (w *sweep) eraseCode(ctx context.Context, r *storedRun) error {
 
 func (r *storedRun) datasets() (names []string) {
 	for _, in := range r.Inputs {
-		names = append(names, in.URI, in.File)
+		names = append(names, in.URI)
 	}
 	for _, port := range slices.Concat(r.Sinks, r.ConnectorSources) {
 		names = append(names, port.URI)

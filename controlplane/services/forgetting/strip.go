@@ -20,6 +20,7 @@ type stripping struct {
 	Input  string            `json:"input,omitempty"`  // a blob that the run no longer references
 	Bundle string            `json:"bundle,omitempty"` // the replacement
 	Params map[string]string `json:"params,omitempty"` // the changed values
+	Files  map[string]string `json:"files,omitempty"`  // by source, the changed names of uploaded files
 	Log    *attempt          `json:"log,omitempty"`
 }
 
@@ -39,6 +40,9 @@ func stripRun(tx *barn.Tx, p stripping) error {
 		return release(tx, p.Input, p.Run)
 	}
 	maps.Copy(spec.Params, p.Params)
+	for i, in := range spec.Inputs {
+		spec.Inputs[i].File = cmp.Or(p.Files[in.Block], in.File)
+	}
 	if p.Bundle != "" {
 		if err := replaceBundle(tx, &spec, p.Bundle); err != nil {
 			return err
