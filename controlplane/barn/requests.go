@@ -180,6 +180,31 @@ func (r *retentionState) storeResponse(tx *Tx, c *Command, a *storedResponse) {
 	}
 }
 
+// FindResponses returns the keys of the stored responses whose result or error matches, for EraseResponse.
+func (v View) FindResponses(matches func(text string) bool) (keys []string, err error) {
+	v.s.kv.AscendRange(requestPrefix, prefixEnd(requestPrefix), func(key string, stored Value) bool {
+		var a storedResponse
+		if err = json.Unmarshal(stored.Data, &a); err != nil {
+			return false
+		}
+		if matches(string(a.Data)) || a.Failure != nil && matches(string(stored.Data)) {
+			keys = append(keys, key)
+		}
+		return true
+	})
+	return keys, err
+}
+
+// EraseResponse removes the content of a stored response, if it still exists. A retry of its request then fails with
+// Conflict. The record is padded to its old size, which retentionState has counted.
+func (tx *Tx) EraseResponse(key string) {
+	old, exists := tx.kv.Get(key)
+	if exists && strings.HasPrefix(key, requestPrefix) {
+		const erased = `{"kind":"an erased request"}`
+		tx.put(key, append([]byte(erased), bytes.Repeat([]byte(" "), max(0, len(old.Data)-len(erased)))...))
+	}
+}
+
 // firstKey returns the smallest key that is greater than or equal to start. ok reports whether that key has the
 // given prefix.
 func firstKey(tx *Tx, start, prefix string) (key string, ok bool) {

@@ -42,6 +42,7 @@ func places() []place {
 		{name: "query log", erase: (*sweep).eraseQueryLog, needs: feature.Erasure},
 		{name: "schedules", erase: (*sweep).searchSchedules, needs: feature.Erasure},
 		{name: "names of datasets and columns, and views", erase: (*sweep).reportNames},
+		{name: "stored responses", erase: (*sweep).eraseStoredResponses, needs: feature.Erasure},
 		{name: "unused blobs", erase: (*sweep).eraseUnusedBlobs, needs: feature.Erasure},
 		{name: "files of nodes", erase: (*sweep).purgeNodes, needs: feature.Erasure},
 		{name: "automatic backups", erase: (*sweep).reportBackups},

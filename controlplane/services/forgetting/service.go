@@ -87,6 +87,7 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdStripRun, 1, barn.JSONAction(stripRun), since)
 	reg.Handle(cmdReplaceInput, 1, barn.JSONAction(replaceInput), since)
 	reg.Handle(cmdRedact, 1, barn.JSONAction(redactRecord), since)
+	reg.Handle(cmdEraseResponses, 1, barn.JSONAction(eraseResponses), since, barn.Unaudited())
 	reg.Handle(cmdPurge, 1, barn.JSONHandler(beginPurge), since)
 	reg.Handle(cmdPurged, 1, barn.JSONAction(endPurge), since, barn.Unaudited())
 	reg.Handle(cmdEraseUnused, 1, barn.JSONAction(eraseUnused), since)
