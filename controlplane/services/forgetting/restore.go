@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
@@ -72,6 +73,27 @@ func keepErasures(backup *barn.Tx, current barn.View) {
 	for _, r := range all {
 		_ = r.replaceIn(backup, current)
 	}
+	if current.Has(feature.Erasure) {
+		_ = listDroppedBlobs(backup, current) // Their files are also swept after the grace period.
+	}
+}
+
+// listDroppedBlobs has the next purge delete the files of the blobs that a restore unregisters. No eraser would find them.
+func listDroppedBlobs(backup *barn.Tx, current barn.View) error {
+	blobs, err := artifacts.Blobs(current)
+	if err != nil {
+		return err
+	}
+	for _, b := range blobs {
+		_, isKept, err := artifacts.Lookup(backup, b.Digest)
+		if err == nil && !isKept && b.Size > 0 {
+			err = purgedBlobs.Put(backup, b.Digest, struct{}{})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func keepRecord(backup *barn.Tx, current barn.View, key string) error {
