@@ -266,16 +266,16 @@ func (u *warehouseUser) checkPartitionedOutput(rows int) {
 	if err != nil {
 		u.t.Fatal(err)
 	}
-	u.mustRun("artifact", "get", strings.TrimSpace(string(id))+"/parted", "-o", u.dir)
-	if files, err := filepath.Glob(filepath.Join(u.dir, "lake/parted/rest=*/orders.jsonl")); err != nil || len(files) != 4 {
+	u.mustRun("artifact", "get", strings.TrimSpace(string(id))+"/shared", "-o", u.dir)
+	if files, err := filepath.Glob(filepath.Join(u.dir, share.address, "data/parted/rest=*/orders.jsonl")); err != nil || len(files) != 4 {
 		u.t.Errorf("artifact files = %q, %v; want 4 files", files, err)
 	}
 	for remainder := range 4 {
 		name := fmt.Sprintf("parted/rest=%d/orders.jsonl", remainder)
-		inStore, err1 := os.ReadFile(filepath.Join(u.dir, "lake", name))
+		stored, err1 := os.ReadFile(filepath.Join(u.dir, share.address, "data", name))
 		onShare, err2 := os.ReadFile(filepath.Join(server.Dir, name))
-		if err := errors.Join(err1, err2); err != nil || !bytes.Equal(inStore, onShare) {
-			u.t.Errorf("%s has %d bytes in the store and %d on the share, %v", name, len(inStore), len(onShare), err)
+		if err := errors.Join(err1, err2); err != nil || !bytes.Equal(stored, onShare) {
+			u.t.Errorf("%s has %d bytes in the artifact and %d on the share, %v", name, len(stored), len(onShare), err)
 		}
 	}
 }

@@ -347,11 +347,11 @@ Scenario: Copy
 
 @source(%[1]q, sslmode=require, table=t, name=t, follow=true) %[2]s
 
-@sink(%[1]q, sslmode=require, table=c, mode=upsert, key=id, operation=op, name=c) %[2]s
+@sink(%[1]q, sslmode=require, table=c, mode=upsert, key=id, operation=op, name=c, reread=replace) %[2]s
 
 @step("aggregate", key=[op], %[3]s, ttl=forever, name=changes)
 
-@sink(%[1]q, sslmode=require, table=totals, mode=upsert, key=op, name=totals, on_error=fail) %[2]s
+@sink(%[1]q, sslmode=require, table=totals, mode=upsert, key=op, name=totals, on_error=fail, reread=replace) %[2]s
 `, "postgres://"+a.dbAddr+"/postgres", `@secret("warehouse/writer", as="auth")`, calls))
 	}
 	waitForTrue := func(query string) {
@@ -365,7 +365,7 @@ Scenario: Copy
 	a.start(pipeline(`n="count(id)"`))
 	waitForTrue("EXISTS (SELECT FROM totals WHERE n = 1)")
 	a.expectError("--drop-state changes.n", "run", pipeline(`m="count()"`), "--herd", "sales", "--replace")
-	a.start(pipeline(`n="count( id )", m="count()"`), "--replace")
+	a.start(pipeline(`n="count( id )", m="count()"`), "--replace", "--drop-state", "changes.m")
 	a.sql("INSERT INTO t VALUES (2, 10.5)", nil)
 	waitForTrue("EXISTS (SELECT FROM totals WHERE n = 2) AND EXISTS (SELECT FROM c WHERE v = 10.5)")
 
