@@ -123,7 +123,7 @@ func TestExternalTablesGivePostgresResults(t *testing.T) {
 	if shown := s.run("show", s.runs()[0].Id+"/result"); strings.Contains(shown, "true") {
 		t.Errorf("a viewer sees the result:\n%s", shown)
 	}
-	if _, err := tryQuery(t.Context(), runner, "SELECT ('x' || id)::int FROM orders"); codeOf(err) != "22000" || !strings.Contains(err.Error(), "does not show") {
+	if _, err := tryQuery(t.Context(), runner, "SELECT ('x' || id)::int FROM orders"); codeOf(err) != "22000" || !strings.Contains(err.Error(), "cannot convert a value of column id (") {
 		t.Errorf("a failed cast of personal data gives %v", err)
 	}
 	viewer := s.as("viewer").connect(t)

@@ -102,7 +102,7 @@ func TestClosedConnectionCancelsItsQuery(t *testing.T) {
 
 //test:covers cmd/runink/sqlendpoint cmd/runink/sqlcmd/worker
 func TestSizeLimitsAreNamed(t *testing.T) {
-	conn := newSite(t, "--query-memory", "384Mi", "--query-disk", "1Mi").as("viewer").connect(t)
+	conn := newSite(t, "--query-memory", "768Mi", "--query-disk", "1Mi").as("viewer").connect(t)
 	expectMessage(t, conn, "SELECT n, repeat(md5(n::text), 16) AS s FROM generate_series(1, 100000000) AS n ORDER BY s",
 		"more than 1Mi of temporary files (SQLSTATE 53100)")
 	const want = "is 1Mi (SQLSTATE 54000)"
