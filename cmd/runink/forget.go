@@ -138,7 +138,7 @@ func printForgetRecords(w io.Writer, all ...*v1.Forgetting) {
 // reapplyErasures repeats the erasures that a restore has undone, and lists them.
 func reapplyErasures(c *clusterCmd) error {
 	resp, err := v1.NewForgettingServiceClient(c).Reapply(c.Context(), &v1.ReapplyForgettingsRequest{})
-	if errors.Is(err, errs.Unimplemented) { // The leader runs release 0.5.
+	if errors.Is(err, errs.Unimplemented) { // The leader has not been upgraded yet.
 		printLine(c, "Repeat the erasures that `runink forget --list` shows as undone.")
 		return nil
 	}

@@ -212,3 +212,7 @@ func (c *capture) reload(oid uint32, reason string) error {
 	f.inconsistent = true
 	return nil
 }
+
+// nullsAreEqual is an SQL condition that is true if the pg_index row i has NULLS NOT DISTINCT. Servers before
+// version 15 do not have that column.
+const nullsAreEqual = `to_jsonb(i) ->> 'indnullsnotdistinct' = 'true'`

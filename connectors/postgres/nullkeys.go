@@ -7,10 +7,6 @@ import (
 	"github.com/runink/runink/internal/slicesx"
 )
 
-// nullsAreEqual is an SQL condition that is true if the pg_index row i has NULLS NOT DISTINCT. Servers before
-// version 15 do not have that column.
-const nullsAreEqual = `to_jsonb(i) ->> 'indnullsnotdistinct' = 'true'`
-
 // nullableKeys returns the sink's key columns that are nullable in its table.
 func nullableKeys(endpoint *parsedEndpoint, columns []sinkColumn) (names []string) {
 	for _, x := range columns {

@@ -27,7 +27,7 @@ const (
 	maxHeaderBytes = 1 << 30
 )
 
-// Key encrypts the files of backups. The zero value stands for the backups of release 0.5, which are not encrypted.
+// Key encrypts the files of backups. The zero value reads and writes unencrypted files.
 type Key struct {
 	ID     string // of the recovery key
 	Secret []byte

@@ -12,8 +12,8 @@ func (f field) value() protoreflect.Value { return f.message.Get(f.FieldDescript
 func (f field) clear()                    { f.message.Clear(f.FieldDescriptor) }
 func (f field) set(v protoreflect.Value)  { f.message.Set(f.FieldDescriptor, v) }
 
-// sibling returns a string field of the same message, or "" if there is none.
-func (f field) sibling(name protoreflect.Name) string {
+// stringField returns another field of the same message, or "" if there is none.
+func (f field) stringField(name protoreflect.Name) string {
 	other := f.message.Descriptor().Fields().ByName(name)
 	if other == nil {
 		return ""

@@ -94,11 +94,11 @@ func maskParams(_ *pass, f field, _ *subject) error {
 
 // omitMeasure treats a QualityResult or a CatalogAssertion. Of another tool's assertion, only the column is known.
 func omitMeasure(_ *pass, f field, s *subject) error {
-	block, rule, isAssertion := strings.Cut(f.sibling("rule"), ": ")
+	block, rule, isAssertion := strings.Cut(f.stringField("rule"), ": ")
 	if !isAssertion {
-		block, rule = f.sibling("block"), f.sibling("name")
+		block, rule = f.stringField("block"), f.stringField("name")
 	}
-	if s.hidesColumn(f.sibling("column")) || s.run != nil && s.run.HasPersonalMeasure(block, rule) {
+	if s.hidesColumn(f.stringField("column")) || s.run != nil && s.run.HasPersonalMeasure(block, rule) {
 		f.clear()
 	}
 	return nil
@@ -112,7 +112,7 @@ func hideDigest(p *pass, f field, s *subject) error {
 
 // hidePartDigest leaves the digest of a file that the caller can read, so that the download can be verified.
 func hidePartDigest(p *pass, f field, s *subject) error {
-	if s.run != nil && s.run.HasPublicOutput(f.sibling("block")) {
+	if s.run != nil && s.run.HasPublicOutput(f.stringField("block")) {
 		return nil
 	}
 	return hideDigest(p, f, s)
@@ -164,8 +164,8 @@ func hideType(p *pass, f field, key subjectKey) error {
 	if !plan.TypeHasNames(name) || !p.isViewerOf(key.herd) {
 		return nil
 	}
-	isPersonal, err := p.isPersonalColumn(key, f.sibling("name"))
-	if err != nil || !isPersonal && f.sibling("pii") == "" {
+	isPersonal, err := p.isPersonalColumn(key, f.stringField("name"))
+	if err != nil || !isPersonal && f.stringField("pii") == "" {
 		return err
 	}
 	general := "json"

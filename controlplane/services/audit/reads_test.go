@@ -36,7 +36,7 @@ func TestReadsOnEveryControlNodeAreAudited(t *testing.T) {
 		c.Eventually("the blob's record on "+n.Name, func() error {
 			blob, err := v1.NewArtifactServiceClient(c.Operator(n.Addr)).Stat(c.Context(), &v1.StatBlobRequest{Digest: digest})
 			if err == nil && !blob.Complete {
-				return errors.New("it is missing")
+				return errors.New("the blob is not complete yet")
 			}
 			return err
 		})

@@ -57,8 +57,8 @@ func (s *server) digestKey(ctx context.Context, mayCreate bool) ([]byte, error) 
 // keepErasures carries all erasures over into a backup that is being restored. One that was not complete when the backup
 // was taken is marked as undone, until reapply has repeated it.
 //
-// It cannot fail. A record that cannot be read is copied, and List reports the error. A file that cannot be replaced now is
-// searched by reapply.
+// It cannot fail, because a restore must also repair a damaged state. A record that cannot be read is copied, and List reports
+// the error. A file that cannot be replaced now is searched by reapply.
 func keepErasures(backup *barn.Tx, current barn.View) {
 	secrets.KeepClusterSecrets(backup, current, keyPath)
 	for _, prefix := range []string{string(subjects), string(replacements), string(purgedBlobs)} {

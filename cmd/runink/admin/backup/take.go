@@ -33,7 +33,7 @@ type Taken struct {
 	Unreachable map[string]bool
 }
 
-// IsEncrypted is false for the backup of a cluster that release 0.5 can still run, and must be able to restore.
+// IsEncrypted is false during an upgrade, until every control node can read encrypted backups.
 func (t Taken) IsEncrypted() bool { return t.header != nil }
 
 // Take writes a backup to path.
